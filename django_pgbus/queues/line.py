@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from uuid import UUID
 
+from django_pgbus.postgres.arrays import numbers, texts
 from django_pgbus.postgres.moments import moment
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
@@ -98,10 +99,10 @@ class Line:
         began = time.monotonic()
         floors = [self.floors.setdefault(level, Floor()).floor for level in levels]
         rows = sql.CLAIM.tuples(
-            queues=[level.queue for level in levels],
-            priorities=[level.priority for level in levels],
-            suspects=[level.suspect for level in levels],
-            floors=floors,
+            queues=texts([level.queue for level in levels]),
+            priorities=numbers([level.priority for level in levels]),
+            suspects=numbers([int(level.suspect) for level in levels]),
+            floors=numbers(floors),
             limit=limit,
             worker=worker,
             lease=f"{lease} seconds",

@@ -1010,6 +1010,12 @@ NOTIFY = Statement(
     FROM unnest(%(notes)s::text[]) AS notes (note)
     """
 )
+# One note is what an enqueue has to send, and a worker waits for it: without an array there is less to plan.
+NOTIFY_ONE = Statement(
+    sql="""
+    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text)
+    """
+)
 
 # --- retention ----------------------------------------------------------------------------------------
 

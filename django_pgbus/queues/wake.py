@@ -137,8 +137,10 @@ def write_levels(levels: Iterable[Level]) -> int:
 
 def notify(notes: list[list[Any]]) -> None:
     """Send notes to all workers: a name and numbers, never a payload."""
-    if notes:
-        sql.NOTIFY.rows(notes=[json.dumps(note) for note in notes])
+    if len(notes) == 1:
+        sql.NOTIFY_ONE.tuples(note=json.dumps(notes[0]))
+    elif notes:
+        sql.NOTIFY.tuples(notes=[json.dumps(note) for note in notes])
 
 
 def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:

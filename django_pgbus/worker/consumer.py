@@ -31,6 +31,7 @@ from django_pgbus.worker.reporting import Reporter
 CLAIM_LIMIT: Final = 200  # rows of one claim
 HUNT: Final = 0.055  # seconds of looking on after a wake-up: a producer that has just woken does not wake again
 HUNT_PAUSE: Final = 0.002
+HUNT_PAUSE_AFTER_A_FIND: Final = 0.0005  # who sends back to back has committed the next by then
 LOOK_AGAIN: Final = 0.025  # seconds after something was due
 ASK_AGAIN: Final = 0.25  # seconds between pick-ups of what another transaction holds
 DECLARE_AGAIN: Final = 15.0  # seconds until subscriptions are written that could not be
@@ -71,6 +72,7 @@ class Consumer(ConnectedLoop):
         self._next_poll = 0.0
         self._next_due = float("inf")
         self._hunt_until = 0.0
+        self._found = False  # by a claim of this round
         self._draining = False
         self._returning: list[Delivery] = []  # out of the buffers, not yet back in the line
         self._suspects_wait = False
@@ -166,6 +168,7 @@ class Consumer(ConnectedLoop):
         for capsule in self._capsules:
             self._hand_back(capsule.stale())
         ask_again = self._ask_again()
+        self._found = False
         # Before a claim: it tells of pauses, those that began while the connection was lost among them. One that fails, as
         # where somebody has locked a table that claims do not need, lets the next claim go first.
         if not self._poll_fails:
@@ -176,7 +179,7 @@ class Consumer(ConnectedLoop):
             return 0.0
         now = time.monotonic()
         if now < self._hunt_until:
-            return HUNT_PAUSE
+            return HUNT_PAUSE_AFTER_A_FIND if self._found else HUNT_PAUSE
         wait = max(0.0, min(self._next_poll - now, self._next_due - now, ask_again))
         moving = [capsule.nudge() for capsule in self._capsules]
         return min(wait, NUDGE) if any(moving) else wait
@@ -243,7 +246,7 @@ class Consumer(ConnectedLoop):
             raise
         claimed = len(deliveries)
         if deliveries:
-            self._quiet = False
+            self._quiet, self._found = False, True
             for older in self._held.add(deliveries):
                 self._to_be_stopped(older)
             self._reporter.claimed(deliveries)
