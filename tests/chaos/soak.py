@@ -4,7 +4,7 @@ An hour of a steady mix of jobs, and whether anything grows.
     python tests/chaos/run.py soak [--hours 1 | --minutes N] [--rate 300] [--seed 1] [--out FOLDER] [--json] [--record]
     python tests/chaos/run.py soak --again FOLDER/soak.json.gz --record
 
-A PostgreSQL of its own, durable and otherwise as it comes; two `runworker` of two processes; a process that sends at a
+A PostgreSQL of its own, durable and otherwise as it comes; two `runworker`; a process that sends at a
 steady rate, each action at its own instant. Every ten seconds everything is measured that could grow. FOLDER gets the
 samples and the plots; --record writes them into the documentation. The exit code is 1 if a job was lost or ran without a
 cause, or a series grows.
@@ -56,7 +56,7 @@ TOLD: Final = (
 )
 EVERY: Final = 10.0  # seconds between two samples
 WORKERS: Final = 2
-PROCESSES: Final = 2
+PROCESSES: Final = 1  # of each: more processes than processors measure the scheduler of the system
 LATE: Final = 30.0  # seconds after its minute in which whoever ran in it has written it down
 PATIENCE: Final = 60.0
 
@@ -251,6 +251,7 @@ class Soak:
                 "processes": processes,
                 "server": soak_processes.look_at_server(self._server),
                 "machine": soak_processes.used(),
+                "yardstick": soak_processes.yardstick(),
                 "sent": self.books.jobs,
                 "ran": sum(self.books.runs.values()),
                 **self.observer.look(),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 from typing import Final
 
@@ -64,3 +65,10 @@ def _command(pid: int) -> bytes:
         return (Path("/proc") / str(pid) / "cmdline").read_bytes()
     except OSError:
         return b""
+
+
+def yardstick() -> float:
+    """Return the milliseconds of processor time of work that never changes: a virtual machine's speed does."""
+    began = time.thread_time()
+    sorted(map(str, range(50_000)))
+    return (time.thread_time() - began) * 1000

@@ -166,6 +166,7 @@ def _work(samples: list[Sample]) -> Iterator[Series]:
     yield Series("processor", "workers", "cores", _rate(samples, _cpu_of("worker", "supervisor")))
     yield Series("processor", "producers", "cores", _rate(samples, _cpu_of("producers")))
     yield Series("processor", "whole machine", "cores", _rate(samples, lambda s: s["machine"]["used"]), judged=False)
+    yield Series("processor", "yardstick", "ms", _plain(samples, lambda s: s.get("yardstick")), judged=False)
     for name in _names(samples, "lag"):
         yield Series("lag", name, "entries", _plain(samples, lambda sample: sample["lag"].get(name)), small=50)  # noqa: B023
 
