@@ -22,6 +22,7 @@ import glob
 import hashlib
 import importlib.util
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -34,6 +35,7 @@ NEWER = ("python3.14", "python3.13", "python3.12", "python3.11")
 PIP = "pip>=25.1"  # the first that knows dependency groups
 CONDAS = ("micromamba", "mamba", "conda")
 POSTGRES = "postgresql=18"
+OLDEST_POSTGRES = 15
 SYSTEM_POSTGRES = (
     "/usr/lib/postgresql/*/bin/initdb",
     "/usr/pgsql-*/bin/initdb",
@@ -80,6 +82,8 @@ def main(arguments):
         install(extras + embedded, group)
     environment = dict(os.environ, **dict(environment, **postgres))
     environment.pop("VIRTUAL_ENV", None)
+    # Images of containers set it; each of the hundreds of processes that tests start would compile the package anew.
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)
     os.chdir(ROOT)
     steps = [[PYTHON, *step[1:]] for step in steps]
     if len(steps) == 1:
@@ -192,13 +196,27 @@ def find_postgres():
     if os.environ.get("DATABASE_URL") or os.environ.get("PGBUS_PG_BIN"):
         return "", {}
     conda = next(filter(None, map(shutil.which, CONDAS)), None)
-    if conda:
-        return "", {"PGBUS_PG_BIN": os.path.join(install_postgres(conda), "bin")}
-    return "" if shutil.which("initdb") or any(map(glob.glob, SYSTEM_POSTGRES)) else ",embedded", {}
+    folder = conda and install_postgres(conda)
+    if folder:
+        return "", {"PGBUS_PG_BIN": os.path.join(folder, "bin")}
+    installed = [shutil.which("initdb")] + [path for pattern in SYSTEM_POSTGRES for path in glob.glob(pattern)]
+    major, initdb = max(((major_of(path), path) for path in installed if path), default=(0, ""))
+    if major >= OLDEST_POSTGRES:
+        return "", {"PGBUS_PG_BIN": os.path.dirname(os.path.realpath(initdb))}
+    return ",embedded", {}
+
+
+def major_of(initdb):
+    """Return the major version of the PostgreSQL that this program is of, 0 if it does not say."""
+    try:
+        found = re.search(rb"\d+", subprocess.check_output([initdb, "--version"]))
+    except (OSError, subprocess.CalledProcessError):
+        return 0
+    return int(found.group()) if found else 0
 
 
 def install_postgres(conda):
-    """Return the folder of conda-forge's PostgreSQL, installed unless it is there."""
+    """Return the folder of conda-forge's PostgreSQL, installed unless it is there; None if it cannot be."""
     folder = "{}-{}".format(VENV, POSTGRES.replace("=", "-"))
     stamp = os.path.join(folder, ".pgbus-whole")
     if not os.path.exists(stamp):
@@ -216,7 +234,8 @@ def install_postgres(conda):
             POSTGRES,
         ]
         if subprocess.call(create, stdout=subprocess.DEVNULL):
-            sys.exit("{} could not install {} (see above). PGBUS_PG_BIN names one of yours.".format(conda, POSTGRES))
+            print("{} could not install {}: looking for another.".format(conda, POSTGRES), file=sys.stderr)
+            return None
         open(stamp, "w").close()
     return folder
 
