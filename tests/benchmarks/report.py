@@ -70,7 +70,8 @@ class Report:
             verdict = {True: "met", False: "NOT MET", None: "not measured"}[goal.met]
             sign = "<=" if goal.at_most else ">="
             lines.append(f"  {name:<34}{_short(goal.reached):>12}   {sign} {goal.goal:g}   {verdict}")
-        lines.append("  checks: " + ", ".join(f"{name} {value}" for name, value in self.checks.items()))
+        if self.checks:
+            lines.append("  checks: " + ", ".join(f"{name} {value}" for name, value in self.checks.items()))
         return "\n".join(lines)
 
 

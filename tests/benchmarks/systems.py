@@ -152,7 +152,7 @@ PEERS: Final = {
     ),
     "procrastinate": Peer("SELECT count(*) FROM procrastinate_jobs WHERE status IN ('todo', 'doing')", 50, 0.05),
     "djtasksdb": Peer(
-        "SELECT count(*) FROM django_tasks_database_dbtaskresult WHERE status IN ('READY', 'RUNNING', 'NEW')", 1, 0.03
+        "SELECT count(*) FROM django_tasks_database_dbtaskresult WHERE status IN ('READY', 'RUNNING', 'NEW')", 1, 0.01
     ),
     "celery": Peer("LLEN celery; HLEN unacked", 1, 0.1, in_redis=True),
 }

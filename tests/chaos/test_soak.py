@@ -351,5 +351,5 @@ def test_a_short_soak(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
         "limited",
     }
     names = {(one["group"], one["name"]) for one in found["series"]}
-    assert {("memory", "worker 2.2"), ("sizes", "pgbus_archive"), ("connections", "all")} <= names
+    assert {("memory", "worker 2.1"), ("sizes", "pgbus_archive"), ("connections", "all")} <= names
     assert (tmp_path / "soak.json.gz").exists()

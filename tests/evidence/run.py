@@ -4,7 +4,8 @@ Make the evidence anew: `python3 dev.py evidence [part ...]`, all of it without 
     guards      take every guard of docs/evidence/*.toml away, one at a time, and see its tests fail
     sabotages   the same with those of the chaos run: their tests, then their chaos
     chaos       ten minutes of all faults (--minutes for another time)
-    benchmarks  against the peers that are installed
+    benchmarks  beside five peers, installed into .venv-peers (PYTHON names a Python 3.12 or newer; Celery needs redis-server)
+    soak        an hour at 300 jobs a second
     page        write docs/evidence.md from what is recorded
 """
 
@@ -51,8 +52,13 @@ def chaos(given: argparse.Namespace) -> int:
 
 
 def benchmarks(given: argparse.Namespace) -> int:
-    """Measure against the peers."""
-    return _run("tests/benchmarks/run.py", "all", "--html", "docs/_build/benchmarks.html")
+    """Install the peers, measure beside them, and write the record."""
+    return subprocess.call([ROOT / "tests/benchmarks/record.sh", ROOT / ".venv-peers"])
+
+
+def soak(given: argparse.Namespace) -> int:
+    """Run the hour and write its record; return whether something was lost or grows."""
+    return _run("tests/chaos/run.py", "soak", "--record", "--out", "docs/_build/soak")
 
 
 def page(given: argparse.Namespace) -> int:
@@ -65,6 +71,7 @@ PARTS: dict[str, Part] = {
     "sabotages": sabotages,
     "chaos": chaos,
     "benchmarks": benchmarks,
+    "soak": soak,
     "page": page,
 }
 

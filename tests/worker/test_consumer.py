@@ -16,7 +16,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import consumer as consumer_module
 from django_pgbus.worker.capsule import Capsule
-from django_pgbus.worker.consumer import HUNT_PAUSE, Consumer
+from django_pgbus.worker.consumer import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, Consumer
 from django_pgbus.worker.reporting import Reporter
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
 from tests.running import a_plan
@@ -115,8 +115,9 @@ def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(
     assert w.step() <= HUNT_PAUSE
     assert w.shelf.buffered == 1
     put()
-    assert w.step() <= HUNT_PAUSE
+    assert w.step() == HUNT_PAUSE_AFTER_A_FIND
     assert w.shelf.buffered == 2
+    assert w.step() == HUNT_PAUSE
 
 
 def test_a_note_about_a_queue_unknown_so_far_does_not_overrule_its_pause(worker):

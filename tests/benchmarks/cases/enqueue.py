@@ -4,7 +4,7 @@ P5, enqueue: through the product beside bare inserts into the same table.
 One process, one connection, blocks that take turns. The bare insert is one statement through a Django cursor with
 arguments encoded beforehand, and returns nothing; many is an unnest of a thousand. Ours validates and encodes the
 arguments of every job, returns a `TaskResult` for each, sends Django's signal and wakes workers after the commit; the
-wake-ups are part of what is measured. No worker runs.
+wake-ups are part of what is measured. No worker runs. `statement` is our INSERT alone, which returns id, position and time.
 
 The peers send through their own calls, one job in one transaction, and by the thousand; the blocks of each follow one
 another, each in a fresh database. django-tasks-db and Celery have no call that sends many, so they have no `many`. Celery

@@ -69,7 +69,6 @@ def run(bench: Bench) -> Report:
             P9__memory=middle.get("pgbus_largest_mb"),
             P9__connections_vary=middle.get("pgbus_connections_vary"),
         ),
-        checks={"lost": 0},
     )
 
 

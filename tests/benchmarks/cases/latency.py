@@ -29,7 +29,7 @@ from tests.benchmarks.systems import OURS, System, Worker
 SAMPLES = 300
 DELAYED = 60
 UNHEARD = 15
-WARM_UP = 3.0  # seconds
+WARM_UP = 0.5  # seconds of rest after the first jobs
 LONGEST = 30.0  # seconds to wait for the last start
 GOALS = {
     "P4__spaced_p50": "spaced_p50_ms",
@@ -99,7 +99,6 @@ class Timed:
 
     def warm_up(self) -> None:
         """Wait until jobs run and the start of the worker is behind it."""
-        time.sleep(WARM_UP)
         self.durations((number, called) for number, called, _, _ in self.rows("latency", 20, 0.02, 0.08))
         time.sleep(WARM_UP)
 

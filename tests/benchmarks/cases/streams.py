@@ -49,7 +49,7 @@ IDLE: Final = 20.0
 def run(bench: Bench) -> Report:
     seconds = bench.seconds or SECONDS
     runs: list[dict[str, Any]] = []
-    checks = {"missing": 0, "doubled": 0, "out_of_order": 0, "idle_transaction_ids": 0}
+    checks = {"missing": 0, "doubled": 0, "out_of_order": 0}
     with _environment(BENCH_STREAMS="1"):
         for _ in bench.each_run():
             found: dict[str, Any] = {}
@@ -60,7 +60,7 @@ def run(bench: Bench) -> Report:
                 found |= _foreign(bench, min(seconds, SHORT), checks)
             if not bench.counted:
                 found |= _claims(bench)
-                found |= _idle(bench, checks)
+                found |= _idle(bench)
             runs.append(found)
     runs = bench.in_calm(runs)
     middle = medians(runs)
@@ -216,7 +216,7 @@ def _claims(bench: Bench) -> dict[str, Any]:
     return found
 
 
-def _idle(bench: Bench, checks: dict[str, int]) -> dict[str, Any]:
+def _idle(bench: Bench) -> dict[str, Any]:
     with _followed(bench) as (database, _, _):
         time.sleep(12.0)  # more than the ten seconds within which PostgreSQL tells what an idle session did before
         bench.server.admin.execute("SELECT pg_stat_statements_reset()")

@@ -57,6 +57,7 @@ def page(record: Record) -> str:
         "missed": ", ".join(name for name in GOALS if met(name, record.goals) is False),
         "budget": _table(reading.budget(record)),
         "steps": _table(reading.steps(record)),
+        "enqueueing": _table(reading.enqueueing(record)),
         "beside": [
             (what, _table(table))
             for bench, what in SHOWN.items()

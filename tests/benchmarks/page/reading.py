@@ -177,6 +177,22 @@ def steps(record: Record) -> Table | None:
     return Table(["Step", "Median, µs", "99th percentile, µs", "What it is"], rows)
 
 
+def enqueueing(record: Record) -> Table | None:
+    """Return where the microseconds of one enqueue go, None where that was not measured."""
+    runs = [run for run in record.parts.get("enqueue", {}).get("runs", ()) if "statement" in run]
+    if not runs:
+        return None
+    parts = {
+        "a bare insert and its commit": [1 / run["bare"] for run in runs],
+        "returning id, position and time": [1 / run["statement"] - 1 / run["bare"] for run in runs],
+        "checking and encoding the arguments, Django's `TaskResult`, the wake-up": [
+            1 / run["single"] - 1 / run["statement"] for run in runs
+        ],
+    }
+    rows = [[name, f"{(median(seconds) or 0) * 1e6:.0f}"] for name, seconds in parts.items()]
+    return Table(["Part of an enqueue", "µs"], rows)
+
+
 def environment(record: Record) -> list[tuple[str, str]]:
     """Return what the figures depend on, from the part that was measured last."""
     if not record.parts:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from django.db import connection
 
 from django_pgbus import enqueue_many
+from django_pgbus.queues import queue
 from tests.benchmarks.payload import ARGUMENTS, TEXT
 from tests.benchmarks.project import driver, tasks
 
@@ -24,6 +25,11 @@ TEXTS = [TEXT] * CHUNK
 
 def single() -> int:
     tasks.noop.enqueue(**ARGUMENTS)
+    return 1
+
+
+def statement() -> int:
+    queue.send(*VALUES, TEXT)
     return 1
 
 
@@ -44,9 +50,9 @@ def bare_many() -> int:
     return CHUNK
 
 
-def rates(seconds: float, blocks: int = 4) -> dict[str, float]:
+def rates(seconds: float, blocks: int = 10) -> dict[str, float]:
     """Return rows a second of each way, from blocks that take turns."""
-    ways = (single, bare, many, bare_many)
+    ways = (single, statement, bare, many, bare_many)
     rows = dict.fromkeys(ways, 0)
     spent = dict.fromkeys(ways, 0.0)
     for way in ways:
@@ -56,7 +62,7 @@ def rates(seconds: float, blocks: int = 4) -> dict[str, float]:
             done, took = _block(way, seconds / blocks)
             rows[way] += done
             spent[way] += took
-    return {way.__name__: rows[way] / spent[way] for way in ways} | {"sent": sum(rows.values()) + 2 + 2 * CHUNK}
+    return {way.__name__: rows[way] / spent[way] for way in ways} | {"sent": sum(rows.values()) + 3 + 2 * CHUNK}
 
 
 def _block(way: Callable[[], int], seconds: float) -> tuple[int, float]:
