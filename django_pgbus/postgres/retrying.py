@@ -40,6 +40,12 @@ def is_connection_loss(error: BaseException) -> bool:
     return isinstance(error, LOSS)
 
 
+def is_server_trouble(error: BaseException) -> bool:
+    """Return whether the server could not do it just now, which says nothing against what it was asked."""
+    # 53 out of memory or disk, 57 cancelled, 58 input and output. XX001 and XX002 are corrupt rows: they stay so.
+    return (sqlstate(error) or "").startswith(("53", "57", "58", "XX000"))
+
+
 def retrying(transaction: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:
     """
     Return what `transaction` returns, running it again when PostgreSQL ended it in favour of another one.

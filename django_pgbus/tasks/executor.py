@@ -24,7 +24,7 @@ from django.db import OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import backoff, batch, constraints, lifecycle, tracing
 from django_pgbus.tasks.failures import path_of, readable
@@ -33,6 +33,7 @@ from django_pgbus.tasks.runnable import Call, Runnable, load
 from django_pgbus.tasks.watch import Watch
 
 CONFLICT_TRIES: Final = 3
+NOT_NOW: Final = 5.0  # seconds until a job is tried again that could not be started, through no fault of its own
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +89,8 @@ class Executor:
         run = Run(self, delivery, call)
         try:
             if delivery.not_picked_up is not None:
+                if is_server_trouble(delivery.not_picked_up):
+                    return self.not_now(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
             constraints.of(delivery.constraints)  # What cannot be read cannot have been kept: a failed attempt.
@@ -304,6 +307,11 @@ class Executor:
         entry = self._entry_with(run, error, f"{type(error).__name__} (what it led to could not be told)")
         delay = backoff.default_delay(delivery.attempts) if delivery.attempts < limit else None
         return _attempt_over(run, entry, delay, "exhausted" if delay is None else "retry", time.monotonic())
+
+    def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
+        """Return a snooze for a run that `part` could not start: handed back, it would be claimed again at once."""
+        announce(part, error)
+        return self._after(run, Snooze(NOT_NOW))
 
     def without_outcome(self, run: Run, error: BaseException) -> Outcome:
         """Return what a run comes to that was ended by `error` before anybody could say what it had come to."""

@@ -270,7 +270,7 @@ class Consumer(ConnectedLoop):
         return [delivery for delivery in deliveries if id(delivery) not in away]
 
     def _picked_up(self, deliveries: list[Delivery]) -> PickedUp:
-        """Pick up; one that makes it fail fails as an attempt without having run, and keeps nobody else from it."""
+        """Pick up; one that makes it fail does not run (see `Executor.prepare`), and keeps nobody else from it."""
         try:
             return lifecycle.pick_up(deliveries)
         except Exception as error:

@@ -1,0 +1,43 @@
+"""A pick-up that fails for the server's reasons costs no attempt, and keeps no other job waiting."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus.concurrency import slots
+from django_pgbus.tasks import lifecycle
+from tests.constrained import enqueue, one
+from tests.line import COMMITTED, state
+from tests.running import run_burst
+from tests.sessions import execute
+
+pytestmark = COMMITTED
+
+
+def refuse(monkeypatch, id, code):
+    real = slots.start_leases
+
+    def start_leases(ids):
+        if id in ids:
+            execute(f"DO $$ BEGIN RAISE SQLSTATE '{code}'; END $$")
+        return real(ids)
+
+    monkeypatch.setattr(slots, "start_leases", start_leases)
+
+
+@pytest.mark.parametrize("code", ["53200", "53100", "57014", "58030", "XX000"])
+def test_the_job_is_put_off_and_the_others_run(code, monkeypatch):
+    refused, behind, beside = enqueue(one, "a"), enqueue(one, "a"), enqueue(one, "b")
+    refuse(monkeypatch, refused, code)
+    run_burst()
+    assert lifecycle.find(refused).attempts == 0
+    assert (state(behind), state(beside)) == ("succeeded", "succeeded")
+
+
+@pytest.mark.parametrize("code", ["22003", "54000", "XX001"])
+def test_what_is_wrong_with_its_own_rows_is_a_failed_attempt(code, monkeypatch):
+    refused, beside = enqueue(one, "a"), enqueue(one, "b")
+    refuse(monkeypatch, refused, code)
+    run_burst()
+    assert lifecycle.find(refused).attempts > 0
+    assert state(beside) == "succeeded"
