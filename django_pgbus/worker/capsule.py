@@ -174,7 +174,10 @@ class Capsule:
             return None
         self._started(delivery)
         if prepared.runnable.is_async:
-            self.coroutines.put(delivery, prepared)
+            try:
+                self.coroutines.put(delivery, prepared)
+            except Exception as error:  # Without an outcome it would be held for ever, and the rest of its claim too.
+                self._ended(self._executor.not_now(prepared, "start of the event loop", error))
             return None
         return prepared
 

@@ -100,15 +100,16 @@ class Lane:
             return list(self._held)
 
     def put(self, job: Job) -> None:
-        """Let the thread handle a job."""
+        """Let the thread handle a job; if the system refuses the thread nothing is held, and the lease lapses."""
+        if self._thread is None:
+            name = f"pgbus-{self.consumer.name}"
+            thread = threading.Thread(target=self._work, name=name, daemon=True)
+            thread.start()
+            self._thread = thread
         with self._lock:
             self._held.add(job.what)
             self._waiting += 1
         self._jobs.put(job)
-        if self._thread is None:
-            name = f"pgbus-{self.consumer.name}"
-            self._thread = threading.Thread(target=self._work, name=name, daemon=True)
-            self._thread.start()
 
     def drop(self, what: Range | Alone) -> None:
         """Forget what is committed, handed back or lost."""

@@ -47,7 +47,7 @@ class CoroutinePool:
         self._connections: Sequence[Any] = ()  # of asgiref's thread, in which sync calls of async code run
 
     def put(self, delivery: Delivery, prepared: Any) -> None:
-        """Start one, from any thread."""
+        """Start one, from any thread; raises, and nothing has changed, if the system refuses the loop or its thread."""
         loop = self._started()
         with self._lock:
             self.pending += 1
@@ -80,9 +80,14 @@ class CoroutinePool:
     def _started(self) -> asyncio.AbstractEventLoop:
         with self._lock:
             if self._loop is None:
-                self._loop = asyncio.new_event_loop()
+                loop = asyncio.new_event_loop()
                 name = f"pgbus-{self._name}-async"
-                threading.Thread(target=self._go_on, args=[self._loop], name=name, daemon=True).start()
+                try:
+                    threading.Thread(target=self._go_on, args=[loop], name=name, daemon=True).start()
+                except RuntimeError:
+                    loop.close()
+                    raise
+                self._loop = loop
             return self._loop
 
     def _go_on(self, loop: asyncio.AbstractEventLoop) -> None:

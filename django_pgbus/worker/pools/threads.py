@@ -50,24 +50,31 @@ class ThreadPool:
         self._threads = 0
         self._idle = 0
         self._seen = 0
+        self._refused = False  # the last thread that was asked for
 
     def put(self, deliveries: Iterable[Delivery], *, one_is_enough: bool = False) -> None:
         """Add to the buffer and wake threads for it: as many as there are deliveries, or one if none is awake."""
         self._buffer.extend(deliveries)
-        with self._lock:
-            awake = self._threads - self._idle
-            wanted = 1 - awake if one_is_enough else len(self._buffer)
-            for _ in range(min(wanted, self.size - awake)):
-                self._wake_one()
+        try:
+            with self._lock:
+                awake = self._threads - self._idle
+                wanted = 1 - awake if one_is_enough else len(self._buffer)
+                for _ in range(min(wanted, self.size - awake)):
+                    self._wake_one()
+        except RuntimeError as error:
+            self._do_without(error)
 
     def nudge(self) -> bool:
         """Wake one more thread if nothing has left the buffer since the last call; return whether it is stuck."""
         if not self._buffer or self.taken != self._seen:
             self._seen = self.taken
             return False
-        with self._lock:
-            if self._threads - self._idle < self.size:
-                self._wake_one()
+        try:
+            with self._lock:
+                if self._threads - self._idle < self.size:
+                    self._wake_one()
+        except RuntimeError as error:
+            self._do_without(error)
         return True
 
     def take_back(self) -> list[Delivery]:
@@ -96,9 +103,16 @@ class ThreadPool:
             self._calls.put(True)
         else:
             number = self._threads
-            self._threads += 1
             name = f"pgbus-{self._name}-{number}"
             threading.Thread(target=self._work, args=[number], name=name, daemon=True).start()
+            self._threads += 1  # Only now: the system may refuse it.
+            self._refused = False
+
+    def _do_without(self, error: RuntimeError) -> None:
+        """Say once that there is no new thread; each nudge asks again, and a buffer that stands still is taken back."""
+        if not self._refused:
+            self._refused = True
+            announce("start of a thread", error)
 
     def _work(self, number: int) -> None:
         take, run, running = self._buffer.popleft, self._run, self._running

@@ -1,0 +1,70 @@
+"""The system refuses a thread: nothing stays held or counts as busy for it, and the next one is asked for anew."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from types import SimpleNamespace
+
+import pytest
+
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.watch import Watch
+from django_pgbus.worker.lane import Job, Lane
+from django_pgbus.worker.pools import threads
+from tests import jobs
+from tests.line import COMMITTED, make_due, state
+from tests.running import a_worker
+from tests.sessions import PATIENCE, until
+
+pytestmark = COMMITTED
+
+
+@contextlib.contextmanager
+def refused(name):
+    real = threading.Thread.start
+
+    def start(thread):
+        if name in thread.name:
+            raise RuntimeError("can't start new thread")
+        real(thread)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(threading.Thread, "start", start)
+        yield
+
+
+def test_a_sync_job_stays_in_the_buffer_and_it_is_said_once(monkeypatch):
+    ran, said = threading.Event(), []
+    monkeypatch.setattr(threads, "announce", lambda part, error: said.append(error))
+    pool = threads.ThreadPool(1, lambda delivery: ran.set(), "scarce")
+    with refused("scarce"):
+        pool.put([SimpleNamespace(id=1)])
+        pool.nudge()
+    assert (pool.busy, pool.buffered, len(said)) == (0, 1, 1)
+    pool.nudge()
+    assert ran.wait(PATIENCE)
+
+
+def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
+    first, second = int(jobs.anote.enqueue(1).id), int(jobs.noop.enqueue().id)
+    with contextlib.ExitStack() as scarcity:
+        scarcity.enter_context(refused("-async"))
+        with a_worker():
+            until(lambda: (state(first), state(second)) == ("delayed", "succeeded"))
+            scarcity.close()
+            make_due(first)
+            until(lambda: state(first) == "succeeded")
+    assert lifecycle.find(first).attempts == 1
+
+
+def test_a_range_is_not_held_so_its_lease_lapses(monkeypatch):
+    ended = threading.Event()
+    lane = Lane(SimpleNamespace(name="scarce"), Watch(), lambda: None, ended.set)
+    monkeypatch.setattr(lane, "_handle", lambda job: None)
+    with refused("scarce"), pytest.raises(RuntimeError):
+        lane.put(Job("one range"))
+    assert (lane.held(), lane.busy) == ([], False)
+    lane.put(Job("the next"))
+    lane.end()
+    assert ended.wait(PATIENCE)
