@@ -14,16 +14,21 @@ class Deadlines(Loop):
 
     part = "deadlines"
 
-    def __init__(self, watch: Watch, stuck: Callable[[Held], None]) -> None:
+    def __init__(self, watch: Watch, stuck: Callable[[Held], None], check: Callable[[], float]) -> None:
+        """`check` gives up what is no longer leased, and returns the seconds until it is to be called again."""
         super().__init__()
         self._watch = watch
         self._stuck = stuck
+        self._check = check
+        self._next_check = 0.0
         self._told: set[Held] = set()
 
     def step(self) -> float:
         """Interrupt what is overdue; return the seconds until the next deadline."""
+        if time.monotonic() >= self._next_check:  # Not in each step: every run that is armed wakes this loop.
+            self._next_check = time.monotonic() + self._check()
         for held in self._watch.interrupt(time.monotonic()):
             if held not in self._told:
                 self._told.add(held)
                 self._stuck(held)
-        return max(0.05, self._watch.next_deadline() - time.monotonic())
+        return max(0.05, min(self._watch.next_deadline(), self._next_check) - time.monotonic())

@@ -46,6 +46,7 @@ class Heart(ConnectedLoop):
         discarded: Callable[[Delivery], None],
         beaten: Callable[[bool], None],
         elected: Callable[[], None] = lambda: None,
+        silent: Callable[[], None] = lambda: None,
         renew_more: Callable[[], None] = lambda: None,
         give_up_more: Callable[[], None] = lambda: None,
         streams: str = "",
@@ -62,6 +63,8 @@ class Heart(ConnectedLoop):
         self._discarded = discarded
         self._beaten = beaten
         self._elected = elected
+        self._silent = silent
+        self._beaten_at = float("inf")
         self._renew_more = renew_more
         self._give_up_more = give_up_more
         self._streams = streams
@@ -85,6 +88,7 @@ class Heart(ConnectedLoop):
         was_dispatcher = self.is_dispatcher
         self._say_so()
         self._give_up_unconfirmed()
+        self._beaten_at = time.monotonic()
         self.alive = True
         self._beaten(True)
         if self.is_dispatcher and not was_dispatcher:  # Only now: it sweeps while this heart is alive.
@@ -97,6 +101,19 @@ class Heart(ConnectedLoop):
         self._give_up_unconfirmed()
         self._beaten(False)
         return min(super().on_error(error), self._plan.beat / 4)
+
+    def check(self) -> float:
+        """
+        Lose what has been silent for a lease, and return the seconds until the next check; from another thread.
+
+        A pooler without its server acknowledges a beat and does not answer: no timeout ends that wait.
+        """
+        if self.alive and time.monotonic() - self._beaten_at > self._plan.lease:
+            self.alive = False
+            self._silent()
+            self.wake()  # If the answer came just now, another beat takes that back.
+        self._give_up_unconfirmed()
+        return self._plan.beat / 10
 
     def leave(self) -> None:
         """Take this process off the list of workers; called in the thread of the heart."""

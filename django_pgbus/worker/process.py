@@ -119,7 +119,6 @@ class Process:
             lost=self._armed,
         )
         self._listener = Listener(self._hear, self._catch_up)
-        self._deadlines = Deadlines(self._watch, self._run_is_stuck)
         self._heart = Heart(
             plan=plan,
             worker=worker,
@@ -131,10 +130,12 @@ class Process:
             discarded=self._stop_run,
             beaten=self._beaten,
             elected=self._elected,
+            silent=self._claim_nothing,
             renew_more=self._follower.renew,
             give_up_more=self._follower.give_up_unconfirmed,
             streams=self._follower.names,
         )
+        self._deadlines = Deadlines(self._watch, self._run_is_stuck, self._heart.check)
         self._dispatcher = Dispatcher(lambda: self._heart.is_dispatcher and self._heart.alive)
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
@@ -295,6 +296,9 @@ class Process:
     def _run_is_stuck(self, held: Leased) -> None:
         self._stuck = held
         self._asked.poke()
+
+    def _claim_nothing(self) -> None:
+        self._consumer.may_claim = self._follower.may_claim = False
 
     def _beaten(self, confirmed: bool) -> None:  # noqa: FBT001
         if self._consumer.may_claim != confirmed:
