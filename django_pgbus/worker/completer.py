@@ -9,7 +9,6 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.insights.recording import Verdict
-from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
@@ -75,7 +74,7 @@ class Completer(ConnectedLoop):
         try:
             self._settle(batch)
         except Exception as error:
-            if is_connection_loss(error):
+            if self.is_loss(error):
                 self._outcomes.extendleft(reversed(batch))  # Settling again is harmless: the delivery is named.
             else:
                 self._held.drop(outcome.delivery for outcome in batch)  # Let their leases lapse.
@@ -134,7 +133,7 @@ class Completer(ConnectedLoop):
         try:
             written = settle(mine, time.monotonic())
         except Exception as error:
-            if is_connection_loss(error):
+            if self.is_loss(error):
                 raise
             written = self._one_by_one(mine, settle, otherwise)
         missing = [outcome for outcome in mine if outcome.delivery.id not in written]
@@ -157,7 +156,7 @@ class Completer(ConnectedLoop):
         try:
             returned = lifecycle.hand_back([(delivery.id, delivery.delivery) for delivery in deliveries])
         except Exception as error:
-            if is_connection_loss(error):
+            if self.is_loss(error):
                 raise
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         otherwise.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
@@ -170,7 +169,7 @@ class Completer(ConnectedLoop):
             try:
                 one = settle([outcome], time.monotonic())
             except Exception as error:
-                if is_connection_loss(error):
+                if self.is_loss(error):
                     raise
                 # Its lease lapses and it is run again: better than to stop everything behind it.
                 signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)

@@ -62,6 +62,10 @@ class ConnectedLoop(Loop):
             self.connected_since = float("inf")
         return wait
 
+    def is_loss(self, error: BaseException) -> bool:
+        """Return whether the session is to blame for an error, and not what was asked of it."""
+        return is_connection_loss(error) or self.is_cut_off
+
     @property
     def is_cut_off(self) -> bool:
         """

@@ -274,7 +274,7 @@ class Consumer(ConnectedLoop):
         try:
             return lifecycle.pick_up(deliveries)
         except Exception as error:
-            if is_connection_loss(error) or is_conflict(error):
+            if self.is_loss(error) or is_conflict(error):
                 raise
             if len(deliveries) == 1:
                 deliveries[0].not_picked_up = error

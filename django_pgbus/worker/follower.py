@@ -190,7 +190,7 @@ class Follower(ConnectedLoop):
         try:
             done = step(lane)
         except Exception as error:
-            if is_connection_loss(error) or self.is_cut_off:
+            if self.is_loss(error):
                 raise
             lane.failures += 1
             lane.rests_until = time.monotonic() + backoff(lane.failures, first=FIRST_BACKOFF, longest=LONGEST_REST)

@@ -1,0 +1,51 @@
+"""A hook after a commit loses the session, and Django only logs that: what comes next is not to blame."""
+
+from __future__ import annotations
+
+import pytest
+from django.db import DatabaseError, transaction
+
+from django_pgbus.postgres import pooler
+from django_pgbus.tasks import lifecycle
+from tests.constrained import alone, enqueue, one
+from tests.line import COMMITTED, claim, put, state
+from tests.races.guards import started
+from tests.races.test_lost_replies import back, completer, retry, success  # noqa: F401  (a fixture)
+from tests.sessions import execute
+from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
+
+pytestmark = [COMMITTED, pytest.mark.races]
+
+
+def lose_the_session(*args):
+    with transaction.atomic():  # On its way out Django opens another one.
+        execute("SELECT pg_terminate_backend(pg_backend_pid())")
+
+
+@pytest.fixture(autouse=True)
+def pooled(monkeypatch):
+    """There the session that Django opens refuses our statements, and not as a lost one would."""
+    monkeypatch.setattr(pooler, "is_pooled", lambda connection: True)
+
+
+@pytest.mark.parametrize(("outcome", "where"), [(retry, "delayed"), (back, "ready")])
+def test_the_rest_of_the_batch_is_written(outcome, where, completer, monkeypatch):  # noqa: F811
+    first = started(one, "a")
+    put()
+    (second,) = claim()
+    monkeypatch.setattr(lifecycle, "let_in", lose_the_session)
+    with pytest.raises(DatabaseError):
+        completer.settle(success(first), outcome(second))
+    completer.step_there()
+    assert (state(first.id), state(second.id), completer.superseded) == ("succeeded", where, 0)
+
+
+def test_a_pick_up_costs_no_attempt(worker, monkeypatch):  # noqa: F811
+    enqueue(alone, "k")
+    w = worker()
+    with monkeypatch.context() as patch:
+        patch.setattr(lifecycle, "_take_over", lambda keys: transaction.on_commit(lose_the_session, robust=True))
+        with pytest.raises(DatabaseError):
+            w.settle()
+    w.settle()
+    assert [(d.attempts, d.not_picked_up) for d in w.shelf.buffer] == [(1, None)]
