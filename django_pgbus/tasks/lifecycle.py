@@ -514,6 +514,35 @@ def hand_back(pairs: Iterable[tuple[int, int]], *, even_running: bool = False) -
     return _return(sorted((id, delivery, False, False) for id, delivery in pairs), keeps_claims=even_running)
 
 
+def hand_back_uncontested(deliveries: Sequence[Delivery], patience: str = PATIENCE) -> tuple[list[int], list[Delivery]]:
+    """
+    Hand back what no other transaction is in the way of; return the ids that went back, and what is contested.
+
+    A worker waits for no caller: it asks for those again later.
+    Locks: messages (skipping), semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def transition(wait: str | None) -> tuple[list[int], list[Delivery]]:
+        claims.wait_at_most(wait)
+        locked = contested(deliveries)
+        return hand_back([(d.id, d.delivery) for d in deliveries if d not in locked]), list(locked)
+
+    if (done := _if_nobody_is_in_the_way(transition, patience)) is not None:
+        return done
+    if len(deliveries) == 1:
+        return [], list(deliveries)
+    each = [hand_back_uncontested([delivery], NO_PATIENCE) for delivery in deliveries]  # It is a slot, key or claim.
+    return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
+
+
+def contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
+    """Return the deliveries, still leased, whose message another transaction has locked. Locks: messages (skipping)."""
+    leases = set(sql.LEASES.tuples(ids=[d.id for d in deliveries]))
+    mine = [d for d in deliveries if (d.id, d.delivery, True) in leases]
+    quiet = {id for (id,) in sql.LOCK_QUIET.tuples(ids=[d.id for d in mine])}
+    return {d for d in mine if d.id not in quiet}
+
+
 def hand_back_running(ids: Iterable[int], seen_at: datetime | None = None) -> list[int]:
     """
     Take tasks from the workers that run them and put them back into the line, no attempt counted; return which.

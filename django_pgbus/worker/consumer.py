@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 from uuid import UUID
 
@@ -75,6 +75,7 @@ class Consumer(ConnectedLoop):
         self._found = False  # by a claim of this round
         self._draining = False
         self._returning: list[Delivery] = []  # out of the buffers, not yet back in the line
+        self._next_return = 0.0
         self._suspects_wait = False
         self._suspect: Delivery | None = None
         self._may_find = True  # a claim may find something: not known that there is nothing
@@ -156,12 +157,13 @@ class Consumer(ConnectedLoop):
                 self._hand_back([delivery for _, delivery in self._contested])
                 self._contested = []
                 self.drained = True
-            return 3600.0
+            self._hand_back(())
+            return ASK_AGAIN if self._returning else 3600.0
         self._say_what_is_handled_here()
         if not self._capsules:  # It follows streams only.
             self._quiet = True
             return max(0.0, self._declare_at - time.monotonic())
-        self._hand_back(())  # What a lost connection left in our hands.
+        self._hand_back(())  # What a lost connection or another transaction left in our hands.
         self._read_notes()
         if time.monotonic() >= self._next_due:
             self._move_due()
@@ -181,6 +183,8 @@ class Consumer(ConnectedLoop):
         if now < self._hunt_until:
             return HUNT_PAUSE_AFTER_A_FIND if self._found else HUNT_PAUSE
         wait = max(0.0, min(self._next_poll - now, self._next_due - now, ask_again))
+        if self._returning:
+            wait = min(wait, ASK_AGAIN)
         moving = [capsule.nudge() for capsule in self._capsules]
         return min(wait, NUDGE) if any(moving) else wait
 
@@ -393,12 +397,14 @@ class Consumer(ConnectedLoop):
         if back:
             self._hand_back(back)  # Last: it may fail, and is tried again.
 
-    def _hand_back(self, deliveries: Iterable[Delivery]) -> None:
-        """Put back into the line what came out of a buffer; what fails is tried again by the next round."""
+    def _hand_back(self, deliveries: Sequence[Delivery]) -> None:
+        """Put back into the line what came out of a buffer; what fails or is contested is tried again."""
         self._returning.extend(deliveries)
-        if not self._returning:
+        if not self._returning or (not deliveries and time.monotonic() < self._next_return):
             return
-        returned = lifecycle.hand_back([(d.id, d.delivery) for d in self._returning])
-        back, self._returning = self._returning, []
-        self._reporter.ended(self._held.drop(back))
-        signals.jobs_handed_back.send_robust(sender=type(self), count=len(returned))
+        returned, contested = lifecycle.hand_back_uncontested(self._returning)
+        back, self._returning = set(self._returning).difference(contested), contested
+        self._next_return = time.monotonic() + ASK_AGAIN if contested else 0.0
+        if back:
+            self._reporter.ended(self._held.drop(back))
+            signals.jobs_handed_back.send_robust(sender=type(self), count=len(returned))
