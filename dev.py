@@ -14,7 +14,8 @@ Everything goes into `.venv` beside this file; what a command needs is installed
 pyproject.toml. PGBUS_VENV names another folder. (Written so that an old Python can read it, and say that it is old.)
 
 The PostgreSQL is yours where DATABASE_URL or PGBUS_PG_BIN names it; else conda-forge's where there is a conda, else the
-system's where one is installed, else one that comes as a Python package.
+system's where one is installed, else one that comes as a Python package. conda-forge's goes beside `.venv`, for root
+into /var/cache.
 """
 
 import contextlib
@@ -35,6 +36,7 @@ NEWER = ("python3.14", "python3.13", "python3.12", "python3.11")
 PIP = "pip>=25.1"  # the first that knows dependency groups
 CONDAS = ("micromamba", "mamba", "conda")
 POSTGRES = "postgresql=18"
+FOR_ROOT = "/var/cache/django-pgbus"
 OLDEST_POSTGRES = 15
 SYSTEM_POSTGRES = (
     "/usr/lib/postgresql/*/bin/initdb",
@@ -217,7 +219,8 @@ def major_of(initdb):
 
 def install_postgres(conda):
     """Return the folder of conda-forge's PostgreSQL, installed unless it is there; None if it cannot be."""
-    folder = "{}-{}".format(VENV, POSTGRES.replace("=", "-"))
+    # Root's server runs as another user, who may not enter /root; and this build cannot be moved, it knows its folder.
+    folder = "{}-{}".format(FOR_ROOT if os.geteuid() == 0 else VENV, POSTGRES.replace("=", "-"))
     stamp = os.path.join(folder, ".pgbus-whole")
     if not os.path.exists(stamp):
         shutil.rmtree(folder, ignore_errors=True)
@@ -233,7 +236,7 @@ def install_postgres(conda):
             "conda-forge",
             POSTGRES,
         ]
-        if subprocess.call(create, stdout=subprocess.DEVNULL):
+        if subprocess.call(create, stdout=subprocess.DEVNULL, umask=0o022):
             print("{} could not install {}: looking for another.".format(conda, POSTGRES), file=sys.stderr)
             return None
         open(stamp, "w").close()
