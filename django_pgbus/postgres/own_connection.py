@@ -66,7 +66,6 @@ SETTLED_IN = SessionSettings(
            set_config('tcp_user_timeout', '10000', false)
     """
 )
-GIVES_WAY = SessionSettings(sql="SELECT set_config('lock_timeout', %(patience)s::text, false)")
 IMPATIENT = SessionSettings(
     sql="""
     SELECT set_config('statement_timeout', %(milliseconds)s::text, false),

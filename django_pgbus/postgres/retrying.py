@@ -42,8 +42,8 @@ def is_connection_loss(error: BaseException) -> bool:
 
 def is_server_trouble(error: BaseException) -> bool:
     """Return whether the server could not do it just now, which says nothing against what it was asked."""
-    # 53 out of memory or disk, 57 cancelled, 58 input and output. XX001 and XX002 are corrupt rows: they stay so.
-    return (sqlstate(error) or "").startswith(("53", "57", "58", "XX000"))
+    # 53 out of memory or disk, 57 cancelled, 58 input and output. Not XX: an internal error may be there to stay.
+    return (sqlstate(error) or "").startswith(("53", "57", "58"))
 
 
 def retrying(transaction: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:

@@ -8,7 +8,7 @@ from itertools import groupby
 from typing import Any, Final
 
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks.executor import Executor, Outcome, Run
+from django_pgbus.tasks.executor import NOT_NOW, Executor, Outcome, Run
 from django_pgbus.tasks.runnable import known
 from django_pgbus.worker import plan
 from django_pgbus.worker.board import BUFFER_LIMIT, COROUTINES_PER_THREAD, Board, coroutine_places
@@ -60,6 +60,7 @@ class Capsule:
         self._taken_at = (0, time.monotonic())
         self._filled_at = time.monotonic()  # when the buffer was last empty and something was put there
         self._wants_more = False
+        self._rests_until = 0.0
 
     def look_at(self, levels: dict[Level, bool]) -> None:
         """Take note of which levels there are (and whether their queue is paused): mine, best first."""
@@ -83,6 +84,8 @@ class Capsule:
 
     def room(self) -> int:
         """Return how many deliveries to claim now."""
+        if time.monotonic() < self._rests_until:
+            return 0
         room = self._room_now()
         if room <= 0 and not self._wants_more:
             self._wants_more = True
@@ -177,6 +180,7 @@ class Capsule:
             try:
                 self.coroutines.put(delivery, prepared)
             except Exception as error:  # Without an outcome it would be held for ever, and the rest of its claim too.
+                self._rests_until = time.monotonic() + NOT_NOW  # Else it would put off all that others could run.
                 self._ended(self._executor.not_now(prepared, "start of the event loop", error))
             return None
         return prepared

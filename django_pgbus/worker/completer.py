@@ -9,8 +9,7 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.insights.recording import Verdict
-from django_pgbus.postgres import is_conflict
-from django_pgbus.postgres.own_connection import GIVES_WAY, PIN_PLANS
+from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
@@ -23,23 +22,19 @@ from django_pgbus.worker.reporting import Reporter
 COLLECT: Final = 0.003  # seconds
 FULL: Final = 100  # outcomes that are not kept waiting
 BATCH: Final = 500
-ASK_AGAIN: Final = 0.25  # seconds between looks at what another transaction holds
 
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
 Otherwise = MutableMapping[Delivery, Verdict | None]  # what an outcome came to, where it is not what it says
 
 
 class Completer(ConnectedLoop):
-    """Settles outcomes in batches; one that cannot be written never fails its neighbours, nor keeps them waiting."""
+    """Settles outcomes in batches; one that cannot be written never fails its neighbours."""
 
     part = "completer"
 
     def __init__(self, held: Held, reporter: Reporter, settled: Callable[[], None], beat: float = 10.0) -> None:
         super().__init__()
         self._outcomes: deque[Outcome] = deque()
-        self._contested: list[Outcome] = []  # another transaction holds their rows
-        self._not_yet: set[Delivery] = set()  # found contested in the batch that is being settled
-        self._next_ask = 0.0
         self._held = held
         self._reporter = reporter
         self._settled = settled
@@ -60,37 +55,14 @@ class Completer(ConnectedLoop):
             self.wake()
 
     def __len__(self) -> int:
-        return len(self._contested) + len(self._outcomes)
+        return len(self._outcomes)
 
     def connected(self) -> None:
-        """Pin the plans, and wait for no caller: set for the session, that costs a settlement nothing."""
+        """Pin the plans."""
         PIN_PLANS.hold()
-        GIVES_WAY.hold(patience=lifecycle.PATIENCE)
 
     def work(self) -> float:
         """Settle what has been collected, and write what has been counted when it is time."""
-        if self._contested and time.monotonic() >= self._next_ask:
-            self._ask_again()
-        wait = self._settle_collected()
-        return min(wait, ASK_AGAIN) if self._contested else wait
-
-    def _ask_again(self) -> None:
-        self._next_ask = time.monotonic() + ASK_AGAIN
-        locked = self._locked(self._contested)
-        self._outcomes.extend([outcome for outcome in self._contested if outcome.delivery not in locked])
-        self._contested = [outcome for outcome in self._contested if outcome.delivery in locked]
-
-    @staticmethod
-    def _locked(outcomes: Sequence[Outcome]) -> set[Delivery]:
-        deliveries = [outcome.delivery for outcome in outcomes]
-        try:
-            return lifecycle.contested(deliveries)
-        except Exception as error:
-            if not is_conflict(error):
-                raise
-            return set(deliveries)  # The whole table is locked, as by a migration.
-
-    def _settle_collected(self) -> float:
         waiting = len(self._outcomes)
         if not waiting:
             return self._counter.write_if_due()
@@ -102,7 +74,7 @@ class Completer(ConnectedLoop):
         try:
             self._settle(batch)
         except Exception as error:
-            if self.is_loss(error) or is_conflict(error):
+            if self.is_loss(error):
                 self._outcomes.extendleft(reversed(batch))  # Settling again is harmless: the delivery is named.
             else:
                 self._held.drop(outcome.delivery for outcome in batch)  # Let their leases lapse.
@@ -120,10 +92,10 @@ class Completer(ConnectedLoop):
         What was counted is to be written too, but not waited for where it cannot be.
         """
         self._counter.hurries = True
-        while (len(self) or self._busy or self._writes_counts) and time.monotonic() < until:
+        while (self._outcomes or self._busy or self._writes_counts) and time.monotonic() < until:
             self.wake()
             time.sleep(0.005)
-        return not len(self) and not self._busy
+        return not self._outcomes and not self._busy
 
     @property
     def _writes_counts(self) -> bool:
@@ -132,7 +104,6 @@ class Completer(ConnectedLoop):
     _busy = False
 
     def _settle(self, batch: Sequence[Outcome]) -> None:
-        self._not_yet.clear()
         otherwise: dict[Delivery, Verdict | None] = {}
         of: defaultdict[type, list[Any]] = defaultdict(list)
         for outcome in batch:
@@ -143,15 +114,11 @@ class Completer(ConnectedLoop):
         self._hand_back([outcome.delivery for outcome in of[HandBack]], otherwise)
         for outcome in of[Superseded]:
             self._say_superseded(outcome.delivery)
-        if self._not_yet:
-            self._contested += [outcome for outcome in batch if outcome.delivery in self._not_yet]
-            self._next_ask = time.monotonic() + ASK_AGAIN
-            batch = [outcome for outcome in batch if outcome.delivery not in self._not_yet]
         self._counter.count(batch, otherwise)  # Only now: up to here a lost connection lets all of it be settled again.
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)
-        self.failed += sum(outcome.delivery not in self._not_yet for outcome in (*of[PutOff], *of[GaveUp]))
+        self.failed += len(of[PutOff]) + len(of[GaveUp])
         self._settled()
 
     def _write(
@@ -168,10 +135,6 @@ class Completer(ConnectedLoop):
         except Exception as error:
             if self.is_loss(error):
                 raise
-            if is_conflict(error) and (locked := self._locked(mine)):
-                self._not_yet |= locked
-                self._write(kind, [outcome for outcome in mine if outcome.delivery not in locked], settle, otherwise)
-                return
             written = self._one_by_one(mine, settle, otherwise)
         missing = [outcome for outcome in mine if outcome.delivery.id not in written]
         if missing:
@@ -189,12 +152,9 @@ class Completer(ConnectedLoop):
                     signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
 
     def _hand_back(self, deliveries: Sequence[Delivery], otherwise: Otherwise) -> None:
-        if not deliveries:
-            return
         returned: Sequence[int] = ()
         try:
-            returned, contested = lifecycle.hand_back_uncontested(deliveries)
-            self._not_yet.update(contested)
+            returned = lifecycle.hand_back([(delivery.id, delivery.delivery) for delivery in deliveries])
         except Exception as error:
             if self.is_loss(error):
                 raise
@@ -211,10 +171,8 @@ class Completer(ConnectedLoop):
             except Exception as error:
                 if self.is_loss(error):
                     raise
-                if is_conflict(error):  # Over its slot, key or claim, or a whole table.
-                    self._not_yet.add(outcome.delivery)
-                else:  # Its lease lapses and it is run again: better than to stop everything behind it.
-                    signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
+                # Its lease lapses and it is run again: better than to stop everything behind it.
+                signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
                 written[outcome.delivery.id] = False
                 otherwise[outcome.delivery] = None
             else:

@@ -1,18 +1,13 @@
-"""A job that a caller's open transaction has locked is handed back or settled later, and keeps no other waiting."""
+"""A job that a caller's open transaction has locked stops no claims: it is handed back later, and its result waits."""
 
 from __future__ import annotations
 
-import contextlib
-import time
-
 import pytest
-from django.db import OperationalError
 
 from django_pgbus.tasks import lifecycle
 from tests.constrained import enqueue, one
-from tests.line import COMMITTED, claim, hand_back, put, state
-from tests.races.test_lost_replies import back, completer, death, retry, success  # noqa: F401  (a fixture)
-from tests.sessions import sessions, until
+from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
+from tests.sessions import PATIENCE, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -53,37 +48,29 @@ def test_a_consumer_that_drains_asks_again(worker):  # noqa: F811
     assert state(spared) == "ready"
 
 
-@pytest.mark.parametrize("table", ["pgbus_messages WHERE id", "pgbus_semaphore_slots WHERE message_id"])
-@pytest.mark.parametrize(
-    ("outcome", "where"), [(success, "succeeded"), (retry, "delayed"), (death, "dead"), (back, "ready")]
-)
-def test_the_completer_writes_the_others_and_keeps_the_outcome(table, outcome, where, completer):  # noqa: F811
-    locked, other = put(2) if "messages" in table else (enqueue(one, "a"), enqueue(one, "b"))
+def test_a_locked_slot_keeps_no_other_from_going_back():
+    locked, other = enqueue(one, "a"), enqueue(one, "b")
     deliveries = lifecycle.pick_up(claim()).taken
     with sessions() as caller:
         caller.open()
-        caller.sql(f"SELECT FROM {table} = %s FOR NO KEY UPDATE", locked)
-        assert completer.settle(*map(outcome, deliveries)) < 1
-        assert (state(locked), state(other)) == ("running", where)
-        assert (len(completer.held), completer.flush(time.monotonic())) == (1, False)
+        caller.sql("SELECT FROM pgbus_semaphore_slots WHERE message_id = %s FOR NO KEY UPDATE", locked)
+        returned, contested = lifecycle.hand_back_uncontested(deliveries)
         caller.commit()
-    step_until(completer.step_there, lambda: not completer.held)
-    assert state(locked) == where
-    assert (completer.done, completer.superseded, list(completer.counted().values())) == (2, 0, [2])
+    assert (returned, [delivery.id for delivery in contested]) == ([other], [locked])
+    assert lifecycle.hand_back_uncontested(contested) == ([locked], [])
 
 
-@pytest.mark.parametrize("table", ["pgbus_messages", "pgbus_archive", "pgbus_dead_letters"])
-def test_a_locked_table_loses_no_outcome(table, completer):  # noqa: F811
-    """One of them is superseded, and looked for in all tables."""
-    id, _ = put(2)
-    deliveries = claim()
-    hand_back(deliveries[1])
-    with sessions() as migration:
-        migration.open()
-        migration.sql(f"LOCK TABLE {table}")
-        with contextlib.suppress(OperationalError):
-            completer.settle(*map(success, deliveries))
-        assert len(completer.held) == 2
-        migration.commit()
-    step_until(completer.step_there, lambda: not completer.held)
-    assert (state(id), completer.done, completer.superseded) == ("succeeded", 2, 1)
+@pytest.mark.proves("a-lapsed-lease-is-never-renewed")
+def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_lapsed_lease():
+    (id,) = put()
+    (delivery,) = claim()
+    lapse(id)
+    with sessions(2) as (caller, completer):
+        caller.open()
+        caller.sql("SELECT FROM pgbus_messages WHERE id = %s FOR UPDATE", id)
+        settling = completer.begin(succeed, delivery)
+        completer.wait_until_blocked()
+        assert release(id) == []
+        caller.roll_back()
+        assert settling.result(PATIENCE) == {id}
+    assert state(id) == "succeeded"

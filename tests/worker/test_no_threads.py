@@ -9,11 +9,13 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.executor import Executor
 from django_pgbus.tasks.watch import Watch
+from django_pgbus.worker.capsule import Capsule
 from django_pgbus.worker.lane import Job, Lane
 from django_pgbus.worker.pools import threads
 from tests import jobs
-from tests.line import COMMITTED, make_due, state
+from tests.line import COMMITTED, claim_one, make_due, state
 from tests.running import a_worker
 from tests.sessions import PATIENCE, until
 
@@ -56,6 +58,16 @@ def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
             make_due(first)
             until(lambda: state(first) == "succeeded")
     assert lifecycle.find(first).attempts == 1
+
+
+def test_a_capsule_without_its_loop_leaves_the_line_to_others():
+    jobs.anote.enqueue(1)
+    executor = Executor(worker="w", watch=Watch())
+    capsule = Capsule(SimpleNamespace(threads=2), executor, [].append, [].append, lambda: None, "scarce")
+    assert capsule.room()
+    with refused("-async"):
+        capsule._prepare(claim_one())
+    assert not capsule.room()
 
 
 def test_a_range_is_not_held_so_its_lease_lapses(monkeypatch):

@@ -25,7 +25,7 @@ def refuse(monkeypatch, id, code):
     monkeypatch.setattr(slots, "start_leases", start_leases)
 
 
-@pytest.mark.parametrize("code", ["53200", "53100", "57014", "58030", "XX000"])
+@pytest.mark.parametrize("code", ["53200", "53100", "57014", "58030"])
 def test_the_job_is_put_off_and_the_others_run(code, monkeypatch):
     refused, behind, beside = enqueue(one, "a"), enqueue(one, "a"), enqueue(one, "b")
     refuse(monkeypatch, refused, code)
@@ -34,7 +34,7 @@ def test_the_job_is_put_off_and_the_others_run(code, monkeypatch):
     assert (state(behind), state(beside)) == ("succeeded", "succeeded")
 
 
-@pytest.mark.parametrize("code", ["22003", "54000", "XX001"])
+@pytest.mark.parametrize("code", ["22003", "54000", "XX000", "XX001"])
 def test_what_is_wrong_with_its_own_rows_is_a_failed_attempt(code, monkeypatch):
     refused, beside = enqueue(one, "a"), enqueue(one, "b")
     refuse(monkeypatch, refused, code)
