@@ -11,8 +11,8 @@ System checks: what can be known to be wrong before anything runs.
     E008  DATABASE is not the routers' alias     W008  the connection pool is smaller than the threads
     E009  the router creates no tables there     W009  hooks after commit do not run
     E010  transactional tasks on another alias   W010  migrations are missing
-    E011  a queue name in TASKS                  I001  Channels' `runworker` is hidden
-    E012  LISTEN_DATABASE is another database
+    E011  a queue name in TASKS                  W011  models elsewhere: no common transaction
+    E012  LISTEN_DATABASE is another database    I001  Channels' `runworker` is hidden
     E013  PostgreSQL is too old
     E014  a limit that parks some and refuses others
     E015  a module of handlers or streams that cannot be imported

@@ -160,8 +160,8 @@ def test_psycopg_2(monkeypatch):
     [
         (Router(), None, set()),
         (Router(read="other"), None, {"pgbus.E005"}),
-        (Router(read="other", write="other"), None, set()),
-        (Router(), "other", {"pgbus.E008"}),
+        (Router(read="other", write="other"), None, {"pgbus.W011"}),
+        (Router(), "other", {"pgbus.E008", "pgbus.W011"}),
         (Router(migrate=False), None, {"pgbus.E009"}),
     ],
 )
@@ -175,7 +175,7 @@ def test_our_router_is_right_with_and_without_the_setting(settings):
     settings.DATABASE_ROUTERS = ["django_pgbus.routers.PgbusRouter"]
     assert found() == {}
     settings.PGBUS = {"DATABASE": "other"}
-    assert found() == {}
+    assert set(found()) == {"pgbus.W011"}
 
 
 def test_listening_through_a_transaction_pooler(settings, alias):
@@ -215,6 +215,12 @@ def test_transactional_tasks_and_models_elsewhere(settings, monkeypatch):
     assert "(shop.tasks.pay) run in a transaction on 'default'; what they write to auth.User" in found()["pgbus.W003"]
     settings.DATABASE_ROUTERS = [Router(models={model._meta.label: "other" for model in apps.get_models()})]
     assert "where the project has no models" in found()["pgbus.E010"]
+
+
+@pytest.mark.proves("no-common-transaction-is-said")
+def test_ordinary_tasks_and_models_elsewhere(settings):
+    settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
+    assert "stored on 'default', auth.User elsewhere" in found()["pgbus.W011"]
 
 
 GATEWAY = "gateway"

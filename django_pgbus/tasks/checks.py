@@ -51,13 +51,18 @@ def check_backend(backend: Any) -> Iterator[CheckMessage]:
 
 
 def check_transactional() -> Iterator[CheckMessage]:
-    """Yield where transactional tasks and the models of the project are on different aliases (semantics 7.1)."""
-    if not transactional_paths:
-        return
+    """Yield where our tables and the models of the project are on different aliases (semantics 1.4, 7.1)."""
     alias, tasks = database(), _some(sorted(transactional_paths))
     models = [model for model in apps.get_models() if model._meta.managed and model._meta.app_label != "pgbus"]
     away = sorted(model._meta.label for model in models if router.db_for_write(model) != alias)
-    if away and len(away) == len(models):
+    if away and not transactional_paths:
+        yield Warning(
+            f"Tasks and events are stored on {alias!r}, {_some(away)} elsewhere: a transaction that writes these and "
+            "rolls back does not take back what it has enqueued.",
+            hint="Put the tables of pgbus on their alias, or enqueue in transaction.on_commit() and silence this check.",
+            id="pgbus.W011",
+        )
+    elif away and len(away) == len(models):
         yield Error(
             f"Transactional tasks ({tasks}) run in a transaction on {alias!r}, where the project has no models.",
             hint="Put the tables of pgbus on the alias of the models, or leave transactional=True out.",
