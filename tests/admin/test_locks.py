@@ -418,7 +418,9 @@ def confirm_without_asking(client: Client, url: str) -> Any:
 
 
 @pytest.mark.proves("no-decision-without-its-log-entry")
-def test_without_its_log_entry_nothing_is_done(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_its_log_entry_nothing_is_released_or_discarded(
+    admin_client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     enqueue(one, "a")
     second, lock = enqueue(one, "a"), enqueue(unique, "a")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest import mock
 
 import pytest
 from django.contrib.admin.models import LogEntry
@@ -83,6 +84,15 @@ def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Clie
         (name, "Paused."),
         (name, "Resumed."),
     ]
+
+
+@pytest.mark.proves("no-decision-without-its-log-entry")
+def test_without_its_log_entry_no_queue_is_paused(admin_client: Client) -> None:
+    rows.a_message()
+    refused = mock.patch.object(type(LogEntry.objects), "log_actions", side_effect=RuntimeError("no log"))
+    with refused, pytest.raises(RuntimeError, match="no log"):
+        switch(admin_client, "pause", "default")
+    assert not QueueState.objects.exists()
 
 
 def test_the_confirmation_names_what_stands_in_it(admin_client: Client) -> None:

@@ -119,7 +119,7 @@ class Records:
         for run in self.runs:
             kind = self.sent[run.id].kind if run.id in self.sent else run.kind
             found[kind]["runs"] += 1
-            found[kind][run.outcome or "without an end"] += 1
+            found[kind][run.outcome or "runs cut short"] += 1
         return {kind: dict(counts) for kind, counts in sorted(found.items())}
 
     def seen(self) -> dict[str, Any]:

@@ -16,8 +16,8 @@ WORDS: Final = {
     "look": "Once a second the poll of a worker reads all rows between base and floor, and leases that have lapsed.",
     "lease": "The time for which a task is one worker's. Its *beat* lengthens it; once it has passed it has *lapsed*.",
     "delivery number": "Raised when a task is claimed, or taken from a worker. A run is known by id and number together.",
-    "fenced": "A run whose number is still the newest, under a lease, is fenced *in*. Any other is fenced *out*, or"
-    " *superseded*: it can change nothing.",
+    "fenced": "A run is fenced *in* until its task is taken from it: released after its lease has lapsed, handed back,"
+    " or taken over. From then on it is fenced *out*, or *superseded*: it can change nothing in the tables of pgbus.",
     "suspect": "A task that ran when its process died. It runs alone until it has ended.",
     "settle": "End a delivery, in one transaction: the task goes to the archive, to the dead letters, or back to wait.",
     "parked": "In `pgbus_blocked_executions`, until a slot or a key is free. To let it in is to *promote* it.",

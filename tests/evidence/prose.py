@@ -39,8 +39,11 @@ PostgreSQL (40001).
 
 ## In short
 
-The rules that say most of each promise, a guard of each that was taken away, and the test that failed then; all rules follow
-below, promise by promise.
+Each claim of the five promises, what keeps it, and the test that failed without that. A claim links to its rule; all rules
+follow below, promise by promise.
+
+Delivery is **at least once**. A superseded run may still be at work beside its successor, and what it does outside the
+database is not taken back; only the writes of a [transactional](#effects-exactly-once) task happen exactly once.
 
 {short}
 
@@ -54,11 +57,12 @@ AGAIN: Final = """## Run it again
 Python 3.11 and pip are all it takes; a PostgreSQL is brought along (`DATABASE_URL` names another one).
 
 ```console
-$ python3 dev.py evidence            # everything: an hour or two
+$ python3 dev.py evidence            # everything: about four hours
 $ python3 dev.py evidence guards     # takes every guard of this page away, one at a time
 $ python3 dev.py evidence sabotages  # those of the chaos, with their tests and a run of chaos made for each
 $ python3 dev.py evidence chaos      # ten minutes of all faults
-$ python3 dev.py evidence benchmarks # against the peers
+$ python3 dev.py evidence benchmarks # against the peers; needs PYTHON=python3.12 or newer, and redis-server
+$ python3 dev.py evidence soak       # an hour of mixed work
 $ python3 dev.py evidence page       # only this page, from what is recorded
 $ python3 dev.py test -m proves      # the tests of this page, with the guards that they take away themselves
 ```

@@ -80,7 +80,7 @@ class Promise:
 
     title: str
     says: str
-    lead: tuple[tuple[str, str], ...]  # the rules that say most of it, each with one of its guards that were taken away
+    lead: tuple[tuple[str, ...], ...]  # each claim in it, the rule that keeps it, and a guard that was taken away
     is_measured: bool  # by the benchmarks
     rules: tuple[Rule, ...]
 
@@ -114,7 +114,7 @@ def _promise(told: dict[str, Any]) -> Promise:
     return Promise(
         title=told["title"],
         says=_line(told["says"]),
-        lead=tuple((slug, guard) for slug, _, guard in (one.partition("/") for one in told["lead"])),
+        lead=tuple((claim, *guard.split("/")) for claim, guard in told["lead"].items()),
         is_measured=told.get("is_measured", False),
         rules=tuple(_rule(one) for one in told["rule"]),
     )

@@ -4,7 +4,7 @@ Make the evidence anew: `python3 dev.py evidence [part ...]`, all of it without 
     guards      take every guard of docs/evidence/*.toml away, one at a time, and see its tests fail
     sabotages   the same with those of the chaos run: their tests, then their chaos
     chaos       ten minutes of all faults (--minutes for another time)
-    benchmarks  beside five peers, installed into .venv-peers (PYTHON names a Python 3.12 or newer; Celery needs redis-server)
+    benchmarks  beside five peers, installed into .venv-peers (PYTHON names 3.12 or newer; Celery needs redis-server)
     soak        an hour at 300 jobs a second
     page        write docs/evidence.md from what is recorded
 """

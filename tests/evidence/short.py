@@ -5,30 +5,38 @@ from __future__ import annotations
 from tests.evidence import speed
 from tests.evidence.marked import all_marked, showing
 from tests.evidence.quoting import edited
-from tests.evidence.removals import Removal, best, lead, removals
+from tests.evidence.removals import Removal, best, lead, removals, taken_away
 from tests.evidence.rules import Promise, promises
 from tests.evidence.words import at, named, table
 
-HEAD = ("Promise", "Rules", "Tests", "Guards taken away", "of them seen by a test", "and by a run of chaos made for it")
+HEAD = (
+    "Promise",
+    "Rules",
+    "Tests",
+    "Guards taken away",
+    "of them seen by a test",
+    "and by a run of chaos made for it",
+    "Keepers never taken away",
+)
 
 
 def leading() -> str:
-    """Return the rules that say most, each with what was taken away and the test that failed then."""
+    """Return the claims of the promises, each with what was taken away and the test that failed then."""
     rows = []
     for promise in promises():
         rules = {rule.slug: rule for rule in promise.rules}
-        for slug, name in promise.lead:
+        for claim, slug, name in promise.lead:
             removal = lead(rules[slug], name)
             test = best(rules[slug], removal)
             rows.append(
                 (
                     promise.title,
-                    f"[{rules[slug].says}](#{slug})",
+                    f"[{claim}](#{slug})",
                     "; ".join(f"{at(edit.at)}: {edited(edit)}" for edit in removal.edits),
                     named(test) if test else "not recorded yet",
                 )
             )
-    return table(("Promise", "Rule", "What was taken away", "Test that failed then"), rows)
+    return table(("Promise", "Claim", "What keeps it, and how it was taken away", "Test that failed then"), rows)
 
 
 def summary() -> str:
@@ -51,4 +59,6 @@ def _numbers(promise: Promise, counted: set[object]) -> tuple[str, ...]:
     seen = sum(one.red for one in fresh)
     by_chaos = sum(bool(one.chaos and one.chaos["red"]) for one in fresh)
     title = f"{promise.title} (benchmarks: {speed.state()})" if promise.is_measured else promise.title
-    return (title, *(str(number) for number in (len(promise.rules), len(tests), len(fresh), seen, by_chaos)))
+    keepers = [taken_away(keeper, rule) for rule in promise.rules for keeper in rule.kept_by]
+    numbers = (len(promise.rules), len(tests), len(fresh), seen, by_chaos)
+    return (title, *map(str, numbers), f"{keepers.count('no')} of {len(keepers)}")

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from tests.benchmarks.goals import GOALS, met
+from tests.benchmarks.goals import GOALS, met, rows
 from tests.benchmarks.page import reading
 from tests.benchmarks.page.markdown import RECORD
 from tests.benchmarks.record import Record
+from tests.evidence.words import table
 
 PAGE = "[benchmarks](operations/benchmarks.md)"
+PROMISED = {"P1": "jobs", "P2": "depth", "P3": "snapshot"}
 
 
 def state() -> str:
@@ -36,4 +38,10 @@ def sentences() -> str:
         f"**No figures of record**: {' '.join(caveats)}" if caveats else "",
         "What follows is what a statement reads, locks and writes, which does not depend on the machine.",
     ]
-    return " ".join(part for part in parts if part)
+    figures = [
+        (f"{name}, {GOALS[name].what}", row.what, row.wanted, row.reached, f"`python3 dev.py bench {bench}`")
+        for name, bench in PROMISED.items()
+        for row in rows(name, record.goals)
+    ]
+    head = ("Goal", "What", "Wanted", "Reached", "Measured by")
+    return f"{table(head, figures)}\n\n" + " ".join(part for part in parts if part)
