@@ -70,30 +70,50 @@ def done_at(
     return at
 
 
+def held_up(runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> dict[Ran, datetime]:
+    """
+    Return the runs whose beginning was noted only when a fault let go, each with when that fault began.
+
+    A run is dated by the arrival of its INSERT. One for each fault of a process: its handler waits for the answer, and has
+    to find its lease gone before it begins the next.
+    """
+    of: dict[int, list[Ran]] = defaultdict(list)
+    for run in runs:
+        of[run.pid].append(run)
+    found = {}
+    for pid, mine in of.items():
+        for _, after, before in kills[pid]:
+            if late := [run for run in mine if after + LATE < run.began and abs(run.began - before) <= LATE]:
+                found[min(late, key=lambda run: run.began)] = after
+    return found
+
+
 def again_after(
-    group: str, runs: Iterable[Ran], done: Callable[[int], datetime | None], kills: dict[int, list[Kill]]
+    group: str, runs: Sequence[Ran], done: Callable[[int], datetime | None], kills: dict[int, list[Kill]]
 ) -> list[str]:
     """Return each run that began when its position was done with; what a process sent before its kill may be late."""
+    late = held_up(runs, kills)
     return [
         f"{group}: {run} after {at}"
         for run in runs
         if (at := done(run.position)) is not None
-        and run.began > at
+        and late.get(run, run.began) > at
         and not any(before <= run.began <= before + LATE for _, _, before in kills[run.pid])
     ]
 
 
-def repeats(group: str, runs: Iterable[Ran], kills: dict[int, list[Kill]]) -> tuple[int, list[str]]:
+def repeats(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> tuple[int, list[str]]:
     """Return how many runs of one position followed another one, and those that no kill or failure explains."""
     of: dict[int, list[Ran]] = defaultdict(list)
     for run in runs:
         of[run.position].append(run)
-    again, unexplained = 0, []
+    again, unexplained, late = 0, [], held_up(runs, kills)
     for mine in of.values():
         again += len(mine) - 1
         for run, following in pairwise(mine):
             killed = any(before + LATE >= run.began and after <= following.began for _, after, before in kills[run.pid])
-            if not run.failed and not killed:
+            overtook = run.pid != following.pid and following in late and late[following] <= run.began
+            if not (run.failed or killed or overtook):
                 unexplained.append(f"{group}: {run} was not killed, and is followed by {following}")
     return again, unexplained
 

@@ -64,6 +64,19 @@ def test_a_repetition_wants_a_kill_or_a_failure():
     assert repeats("g", [run(1, 2, failed=True), run(3, 4)], kills()) == (1, [])
 
 
+def test_a_stall_explains_the_one_run_that_it_held_up():
+    stalled = defaultdict(list, {7: [(7, at(1), at(8.5))]})
+    done = done_at([(10, 0, at(7))], [])
+    taken_over = [run(6.5, None, 1, pid=8), run(6.6, None, 2, pid=8)]
+    held_up, one_more = run(8.48, None, 1), run(8.49, None, 2)
+    assert again_after("g", [*taken_over, held_up], done, stalled) == []
+    assert repeats("g", [*taken_over, held_up], stalled) == (1, [])
+    assert len(again_after("g", [*taken_over, held_up, one_more], done, stalled)) == 1
+    assert len(repeats("g", [*taken_over, held_up, one_more], stalled)[1]) == 1
+    assert len(again_after("g", [held_up], done_at([(10, 0, at(0.5))], []), stalled)) == 1, "done before the stall"
+    assert len(repeats("g", [run(0.5, None, pid=8), held_up], stalled)[1]) == 1
+
+
 @pytest.mark.parametrize(("second", "wrong"), [(3, 0), (1.5, 1)])
 def test_an_entry_begins_once_the_one_before_it_of_its_key_is_through(second, wrong):
     assert len(out_of_order([run(1, 2, 1), run(second, 5, 2)], set())) == wrong
