@@ -37,13 +37,13 @@ GROUPS: Final = {
 SMALL: Final = 1.0  # MB: tables and indexes below are told as one line
 FEW: Final = 1000  # rows
 CALM: Final = 0.05  # of the processors: what others may use
+CORRELATED: Final = 0.5
 
 Row = dict[str, Any]
 
 
 def page(summary: dict[str, Any]) -> str:
     """Return the generated part."""
-    plan = summary["plan"]
     parts = [
         "<!-- Written by tests/chaos/soak.py --record from the record of a run; change it there. -->",
         _settings(summary),
@@ -54,7 +54,7 @@ def page(summary: dict[str, Any]) -> str:
         _table(summary["series"]),
         "## Over the time",
         *(f"![{text}](soak/{name}.svg)\n\n{text}" for name, text in FIGURES.items()),
-        f"Shaded: the first quarter of {plan['hours']:g} hours, the warm-up, which is not judged.",
+        "Shaded: the first quarter of the run, the warm-up, which is not judged.",
     ]
     return "\n\n".join(parts) + "\n"
 
@@ -70,7 +70,7 @@ def _settings(summary: dict[str, Any]) -> str:
     return (
         f"{plan['hours']:g} h at {plan['rate']:g} jobs a second, seed {plan['seed']}, begun {summary['began']}. "
         f"{machine['cores']} cores, Python {machine['python']}, PostgreSQL {postgres['server_version']} beside them: "
-        f"{told}. {plan['workers']} `runworker` of {plan['processes']} processes. What is finished is kept for "
+        f"{told}. {plan['workers']} `runworker` with `--processes {plan['processes']}`. What is finished is kept for "
         f"{plan['retention']:g} s, a partition of the stream holds {plan['partition']:,} entries, delays last up to "
         f"{plan['longest_delay']:g} s.{busy}"
     )
@@ -122,6 +122,8 @@ def explanation(row: Row, *, calm: bool) -> str:
     for pattern, words in EXPLAINED.items():
         if fnmatch.fnmatch(name, pattern):
             return words
+    if row["group"] in PACED and abs(row.get("with_yardstick") or 0) >= CORRELATED:
+        return f"Moves with the speed of the machine (r = {row['with_yardstick']:+.2f} with the yardstick)."
     return "Not explained." if calm or row["group"] not in PACED else "Others used the machine: says nothing."
 
 

@@ -107,11 +107,13 @@ def figures(series: Sequence[Series]) -> dict[str, list[Panel]]:
         "rows": [dead(name, title) for name, title in ROWS.items()],
         "work": [
             Panel("Jobs sent (per second)", one("throughput", "jobs sent")),
-            Panel("Processor (cores)", those("processor", lambda name: name != "whole machine")),
+            Panel("Processor (cores)", those("processor", lambda name: name not in {"whole machine", "yardstick"})),
             Panel(
                 "Statements and commits (per second)", one("throughput", "statements") + one("throughput", "commits")
             ),
             Panel("WAL (MB per second)", one("throughput", "WAL")),
+            Panel("Yardstick: the same work each time (ms)", one("processor", "yardstick")),
+            Panel("Processor, whole machine (cores)", one("processor", "whole machine")),
         ],
     }
     drawn = {name: [panel for panel in panels if panel.lines] for name, panels in found.items()}

@@ -11,7 +11,7 @@ from typing import Any, Final
 from tests.benchmarks.figures import percentile
 from tests.chaos.soak_page import page
 from tests.chaos.soak_series import Series, all_of, thinned
-from tests.chaos.soak_verdict import WARM_UP, Verdict, Word, judged
+from tests.chaos.soak_verdict import WARM_UP, Verdict, Word, correlated, judged
 from tests.chaos.soak_workload import KINDS
 
 DOCS: Final = Path(__file__).parents[2] / "docs" / "operations"
@@ -69,8 +69,9 @@ class Report:
 
     @property
     def others_used(self) -> float | None:
-        """Return which share of the processors others used meanwhile."""
-        samples = self.found["samples"]
+        """Return which share of the processors others used after the warm-up, the host of a virtual machine among them."""
+        # In the last sample the producers have ended, and all that they used would count as that of others.
+        samples = [s for s in self.found["samples"] if s["at"] >= self.warm_up and "producers" in s["processes"]]
         if len(samples) < 2:
             return None
         first, last = samples[0], samples[-1]
@@ -91,6 +92,7 @@ class Report:
 
     def summary(self) -> dict[str, Any]:
         """Return all that is known but the samples, as plain values."""
+        yardstick = next(series.points for series in self.series if series.name == "yardstick")
         return {
             **{name: value for name, value in self.found.items() if name not in ("samples", "waits")},
             "faults": self.faults,
@@ -98,6 +100,7 @@ class Report:
             "series": [
                 {"group": series.group, "name": series.name, "unit": series.unit, "judged": series.judged}
                 | {name: getattr(verdict, name) for name in Verdict.__slots__}
+                | {"with_yardstick": correlated(series.points, yardstick, warm_up=self.warm_up)}
                 for series, verdict in self.verdicts
             ],
         }

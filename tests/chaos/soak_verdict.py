@@ -13,8 +13,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import combinations
-from statistics import median
+from statistics import StatisticsError, correlation, median
 from typing import Final
+
+from tests.chaos.soak_series import thinned
 
 HOUR: Final = 3600.0
 WINDOWS: Final = 9
@@ -73,6 +75,16 @@ def judged(points: Points, *, warm_up: float, small: float = 0.0) -> Verdict | N
     else:
         word = Word.GROWING if slope > 0 else Word.FALLING
     return Verdict(word, level, change, percent, *ends)
+
+
+def correlated(points: Points, others: Points, *, warm_up: float) -> float | None:
+    """Return Pearson's correlation of two series by the medians of their minutes; None where it cannot be told."""
+    one, other = (dict(map(tuple, thinned([p for p in each if p[0] >= warm_up]))) for each in (points, others))
+    minutes = sorted(one.keys() & other.keys())
+    try:
+        return correlation([one[minute] for minute in minutes], [other[minute] for minute in minutes])
+    except StatisticsError:
+        return None
 
 
 def windowed(points: Points, windows: int = WINDOWS) -> list[tuple[float, float]]:

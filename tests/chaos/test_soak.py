@@ -17,7 +17,7 @@ from tests.chaos.soak_books import PARTS, Books
 from tests.chaos.soak_page import page
 from tests.chaos.soak_report import DOCS, Report, read, shape
 from tests.chaos.soak_samples import of_log
-from tests.chaos.soak_verdict import Word, judged, sloped, windowed
+from tests.chaos.soak_verdict import Word, correlated, judged, sloped, windowed
 from tests.chaos.soak_workload import KINDS, MEMBERS, Outcome, Schedule, Sent, shares
 
 HOUR = 3600
@@ -324,6 +324,16 @@ def test_the_page_tells_of_faults_and_of_others() -> None:
     assert "- **lost: 3**" in text
     assert "**Others used 50% of the processors" in text
     assert "Others used" not in page(summary(row()))
+
+
+def test_the_yardstick_explains_only_the_waits_that_move_with_it() -> None:
+    machine = [(60.0 * minute, 5.0 + minute % 3) for minute in range(30)]
+    along = correlated([(at, 4 * value) for at, value in machine], machine, warm_up=0)
+    apart = correlated([(at, at) for at, _ in machine], machine, warm_up=0)
+    assert correlated([(at, 1.0) for at, _ in machine], machine, warm_up=0) is None
+    for group, found, explained in (("waits", along, True), ("waits", apart, False), ("memory", along, False)):
+        text = page(summary(row() | {"group": group, "word": "growing", "with_yardstick": found}))
+        assert ("speed of the machine" in text) is explained
 
 
 def test_what_others_used_explains_waits_and_no_growth() -> None:
