@@ -10,6 +10,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 LATE: Final = timedelta(seconds=1)  # what a killed process had sent is executed still
+THREADS: Final = 4  # of a process, at most: what is routed runs on all of them, any other group on one
 
 Kill = tuple[int, datetime, datetime]  # process, killed after, killed before
 
@@ -70,21 +71,22 @@ def done_at(
     return at
 
 
-def held_up(runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> dict[Ran, datetime]:
+def held_up(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> dict[Ran, datetime]:
     """
     Return the runs whose beginning was noted only when a fault let go, each with when that fault began.
 
-    A run is dated by the arrival of its INSERT. One for each fault of a process: its handler waits for the answer, and has
+    A run is dated by the arrival of its INSERT. One for each fault and thread: its handler waits for the answer, and has
     to find its lease gone before it begins the next.
     """
     of: dict[int, list[Ran]] = defaultdict(list)
     for run in runs:
         of[run.pid].append(run)
-    found = {}
+    found: dict[Ran, datetime] = {}
     for pid, mine in of.items():
         for _, after, before in kills[pid]:
-            if late := [run for run in mine if after + LATE < run.began and abs(run.began - before) <= LATE]:
-                found[min(late, key=lambda run: run.began)] = after
+            late = [run for run in mine if after + LATE < run.began and abs(run.began - before) <= LATE]
+            late.sort(key=lambda run: run.began)
+            found |= dict.fromkeys(late[: THREADS if group == "routed" else 1], after)
     return found
 
 
@@ -92,7 +94,7 @@ def again_after(
     group: str, runs: Sequence[Ran], done: Callable[[int], datetime | None], kills: dict[int, list[Kill]]
 ) -> list[str]:
     """Return each run that began when its position was done with; what a process sent before its kill may be late."""
-    late = held_up(runs, kills)
+    late = held_up(group, runs, kills)
     return [
         f"{group}: {run} after {at}"
         for run in runs
@@ -107,7 +109,7 @@ def repeats(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> tu
     of: dict[int, list[Ran]] = defaultdict(list)
     for run in runs:
         of[run.position].append(run)
-    again, unexplained, late = 0, [], held_up(runs, kills)
+    again, unexplained, late = 0, [], held_up(group, runs, kills)
     for mine in of.values():
         again += len(mine) - 1
         for run, following in pairwise(mine):

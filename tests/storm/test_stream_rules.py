@@ -73,6 +73,7 @@ def test_a_stall_explains_the_one_run_that_it_held_up():
     assert repeats("g", [*taken_over, held_up], stalled) == (1, [])
     assert len(again_after("g", [*taken_over, held_up, one_more], done, stalled)) == 1
     assert len(repeats("g", [*taken_over, held_up, one_more], stalled)[1]) == 1
+    assert repeats("routed", [*taken_over, held_up, one_more], stalled) == (2, [])
     assert len(again_after("g", [held_up], done_at([(10, 0, at(0.5))], []), stalled)) == 1, "done before the stall"
     assert len(repeats("g", [run(0.5, None, pid=8), held_up], stalled)[1]) == 1
 
