@@ -102,9 +102,10 @@ def sentry() -> Iterator[None]:
     Kept.items = []
     written("mysite/sentry.py")
     # Others change Django for the rest of the tests.
-    only = {"default_integrations": False, "auto_enabling_integrations": False, "integrations": [LoggingIntegration()]}
+    only = {"default_integrations": False, "auto_enabling_integrations": False}
+    integrations = [LoggingIntegration(event_level=logging.ERROR)]
     dsn = "https://key@sentry.invalid/1"
-    sentry_sdk.init(dsn=dsn, transport=Kept, traces_sample_rate=1.0, **only)
+    sentry_sdk.init(dsn=dsn, transport=Kept, traces_sample_rate=1.0, integrations=integrations, **only)
     yield
     sentry_sdk.init(default_integrations=False, auto_enabling_integrations=False)
 
@@ -114,21 +115,23 @@ def sent(kind: str) -> list[Any]:
     return [body for type, body in Kept.items if type == kind]
 
 
+def spans(op: str) -> list[Any]:
+    return [span for body in sent("span") for span in body["items"] if span["attributes"]["sentry.op"]["value"] == op]
+
+
 def test_sentry_follows_a_request_into_its_tasks_and_handlers(sentry):
     traced.declare()
-    with sentry_sdk.start_transaction(op="http.server", name="GET /"):
+    with sentry_sdk.start_span(name="GET /", attributes={"sentry.op": "http.server"}):
         traced.order.enqueue(1)
     run_enqueued()
     deliver_published()
-    request, task, handler = sent("transaction")
-    names = [f"{traced.__name__}.{name}" for name in ("order", "ship")]
-    assert [task["transaction"], handler["transaction"]] == names
-    assert len({body["contexts"]["trace"]["trace_id"] for body in (request, task, handler)}) == 1
+    (request,), (task, handler) = spans("http.server"), spans("queue.process")
+    assert [task["name"], handler["name"]] == [f"{traced.__name__}.{name}" for name in ("order", "ship")]
+    assert len({span["trace_id"] for span in (request, task, handler)}) == 1
     for child, parent in ((task, request), (handler, task)):
-        spans = [span["span_id"] for span in parent["spans"] if span["op"] == "queue.publish"]
-        assert [child["contexts"]["trace"]["parent_span_id"]] == spans
-    assert task["contexts"]["trace"]["status"] == "ok"
-    assert (task["tags"]["pgbus.task"], task["tags"]["pgbus.queue"]) == (names[0], "default")
+        sends = [span["span_id"] for span in spans("queue.publish") if span["parent_span_id"] == parent["span_id"]]
+        assert [child["parent_span_id"]] == sends
+    assert (task["status"], task["attributes"]["messaging.destination.name"]["value"]) == ("ok", "default")
 
 
 def test_sentry_hears_once_of_a_task_that_has_failed_for_good(sentry):
@@ -138,9 +141,9 @@ def test_sentry_hears_once_of_a_task_that_has_failed_for_good(sentry):
     assert [error["type"] for error in issue["exception"]["values"]] == ["ValueError"]
     assert issue["fingerprint"] == ["{{ default }}", f"{traced.__name__}.fails"]
     assert issue["tags"]["pgbus.attempt"] == 2
-    runs = sent("transaction")
-    assert [body["contexts"]["trace"]["status"] for body in runs] == ["internal_error"] * 2
-    assert issue["contexts"]["trace"]["trace_id"] == runs[1]["contexts"]["trace"]["trace_id"]
+    runs = spans("queue.process")
+    assert [span["status"] for span in runs] == ["error"] * 2
+    assert issue["contexts"]["trace"]["trace_id"] == runs[1]["trace_id"]
 
 
 def test_sentry_hears_of_a_task_that_could_not_even_be_called(sentry):

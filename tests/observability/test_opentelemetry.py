@@ -430,7 +430,7 @@ class Breaks(SpanExporter, SpanProcessor):
 
     def on_start(self, span: Any, parent_context: Any = None) -> None:
         if self.early:
-            raise RuntimeError("no start")
+            raise SystemExit("no start")  # what is an Exception, newer SDKs catch themselves
 
     def on_end(self, span: Any) -> None:
         raise SystemExit("no end")
@@ -474,7 +474,7 @@ def test_a_processor_that_breaks_changes_nothing(spans, announced, early):
     breaks.early = early
     spans.provider.add_span_processor(breaks)
     assert works()
-    assert announced == [(tracing.PART, RuntimeError if early else SystemExit)], "said once, not for every message"
+    assert announced == [(tracing.PART, SystemExit)], "said once, not for every message"
     assert not trace.get_current_span().get_span_context().is_valid
 
 

@@ -155,6 +155,9 @@ def test_only_django_itself_is_not_heard(quiet, listen):
     assert is_heard(task_finished, logging.INFO)
 
 
+CALL_HANDLERS = logging.Logger.callHandlers  # before any test has started Sentry, which replaces it for good
+
+
 @pytest.fixture
 def as_by_default(monkeypatch):
     """
@@ -164,6 +167,7 @@ def as_by_default(monkeypatch):
     """
 
     def configure():
+        monkeypatch.setattr(logging.Logger, "callHandlers", CALL_HANDLERS)
         parent = logging.getLogger("django")
         monkeypatch.setattr(parent, "handlers", [h for h in parent.handlers if not isinstance(h, LogCaptureHandler)])
         monkeypatch.setattr(parent, "propagate", False)
