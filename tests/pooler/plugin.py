@@ -30,7 +30,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     """Say what was left out, and why."""
-    left_out = config.stash.get(LEFT_OUT, [])
+    if (left_out := config.stash.get(LEFT_OUT, None)) is None:
+        terminalreporter.section(f"through the pooler, LISTEN {LISTEN}: --collect-only lists what was left out")
+        return  # With xdist other processes have collected.
     terminalreporter.section(f"through the pooler, LISTEN {LISTEN}: {len(left_out)} left out, each needs a session")
     for reason in sorted({reason for _, reason in left_out}):
         names = [name for name, why in left_out if why == reason]

@@ -26,6 +26,7 @@ from tests.processes.harness import (
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
+BY_NAME = pytest.mark.needs_session("counts or ends sessions by their name, which those of a pooler keep afterwards")
 PERSISTENT = {"CONN_MAX_AGE": 600}
 OWN = 6  # connections of a process besides its jobs': heart, consumer, completer, listener, dispatcher; and its supervisor's
 
@@ -87,6 +88,7 @@ def test_what_an_async_job_leaves_behind_is_not_there_for_the_next(runworker, al
     [({}, {}), ({"DEBUG": True}, PERSISTENT)],
     ids=["as it comes", "DEBUG=True, CONN_MAX_AGE=600"],
 )
+@BY_NAME
 def test_ten_thousand_jobs_on_four_threads_take_no_more_connections_and_memory_than_a_thousand(
     runworker, settings, more
 ):
@@ -116,6 +118,7 @@ def test_ten_thousand_jobs_on_four_threads_take_no_more_connections_and_memory_t
 
 
 @pytest.mark.proves("connections-and-memory-stay")
+@BY_NAME
 def test_a_pool_survives_the_jobs_and_gets_its_connections_back(runworker):
     pytest.importorskip("psycopg_pool")
     pool = {"min_size": 1, "max_size": 2, "timeout": 5}
@@ -146,6 +149,7 @@ def test_a_pool_survives_the_jobs_and_gets_its_connections_back(runworker):
 
 
 @pytest.mark.proves("connections-and-memory-stay")
+@BY_NAME
 def test_with_conn_max_age_0_an_idle_worker_keeps_no_connection_of_its_jobs(runworker):
     worker = runworker("--threads=4", database_more={"CONN_MAX_AGE": 0, "OPTIONS": {"pool": False}})
     worker.ready()
@@ -157,6 +161,7 @@ def test_with_conn_max_age_0_an_idle_worker_keeps_no_connection_of_its_jobs(runw
 
 
 @pytest.mark.parametrize("checks", [True, False], ids=["with health checks", "without"])
+@BY_NAME
 def test_a_connection_that_was_killed_while_the_worker_slept_stops_no_job(runworker, checks):
     worker = runworker("--threads=1", database_more={"CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": checks})
     children = worker.ready()
@@ -172,6 +177,7 @@ def test_a_connection_that_was_killed_while_the_worker_slept_stops_no_job(runwor
     assert worker.stop() == 0
 
 
+@BY_NAME
 def test_a_connection_of_async_jobs_that_was_killed_is_replaced_though_one_of_them_runs_on(runworker):
     worker = runworker("--threads=1", "--grace=0", database_more={"CONN_MAX_AGE": None})
     worker.ready()
@@ -192,6 +198,7 @@ SESSION = {
 
 
 @pytest.mark.parametrize("options", SESSION.values(), ids=SESSION.keys())
+@pytest.mark.needs_session("sets up its sessions by `options`, which PgBouncer refuses")
 def test_what_the_database_sets_for_every_session_disturbs_no_worker(runworker, options):
     worker = runworker("--processes=2", "--threads=4", database_more={"OPTIONS": {"options": options, "pool": False}})
     children = worker.ready(2)

@@ -263,6 +263,7 @@ def test_an_entry_that_does_not_end_at_its_timeout_ends_its_process_and_dies_at_
 
 
 @pytest.mark.parametrize("group", ["entries", "atomic"])
+@pytest.mark.needs_session("restarts a server of its own, before which no pooler stands")
 def test_the_database_restarts_in_the_middle(group, server, runworker_there):
     follow = following(runworker_there)
     worker = follow("*/" + group, processes=2, lease=5)
