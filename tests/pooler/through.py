@@ -29,12 +29,13 @@ from tests.sessions import execute, until
 pytestmark = COMMITTED
 
 # What somebody would get from us with a session that we had before; the pooler itself sees to the first names.
+# `transaction_isolation` is set anew by each transaction, whatever its source says after another test's stricter one.
 TRACES = """
     SELECT pg_backend_pid(),
            (SELECT array_agg(name || ' = ' || setting)
             FROM pg_settings
             WHERE source = 'session'
-              AND name NOT IN ('application_name', 'TimeZone', 'client_encoding')),
+              AND name NOT IN ('application_name', 'TimeZone', 'client_encoding', 'transaction_isolation')),
            (SELECT array_agg(statement) FROM pg_prepared_statements),
            (SELECT array_agg(channel) FROM pg_listening_channels() AS channel)
 """

@@ -133,6 +133,7 @@ def test_what_waits_behind_long_jobs_is_not_claimed_over_and_over(runworker):
     assert worker.stop() == 0
 
 
+@pytest.mark.needs_session("it counts what a worker asks that listens", listen="none")
 def test_an_idle_worker_asks_little_and_writes_one_row_per_beat(runworker):
     def numbers() -> dict[str, int]:
         written = execute("SELECT relname, n_tup_ins + n_tup_upd + n_tup_del FROM pg_stat_user_tables")

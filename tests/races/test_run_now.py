@@ -51,6 +51,7 @@ def test_each_is_told_apart():
     assert (told.in_line, told.parked, told.left) == ({delayed_one}, {parked_one}, {ready, running, 10**9})
 
 
+@pytest.mark.needs_session("it is woken by a notification", listen="none")
 def test_a_worker_asleep_is_told(monkeypatch):
     monkeypatch.setattr(wake, "wakes_for_delay", lambda seconds: seconds < 60)
     id = later()

@@ -21,7 +21,7 @@ class Settings(ConnectedLoop):
 
     def work(self) -> float:
         names = ("idle_session_timeout", "default_transaction_isolation", "jit")
-        self.seen = {name: execute(f"SHOW {name}")[0][0] for name in names}
+        self.seen = {name: execute("SELECT current_setting(%s::text)", [name])[0][0] for name in names}
         return 3600.0
 
 

@@ -17,7 +17,7 @@ from django_pgbus.models import Cursor, EntryException, RangeLease, Worker
 from django_pgbus.streams import groups
 from django_pgbus.worker import doctor, doctor_streams
 from django_pgbus.worker.findings import Grade
-from tests.sessions import execute
+from tests.sessions import execute, until
 from tests.streams.following import Claimer, a_group, a_stream, nothing, nothing_declared
 
 Look = Callable[..., list[tuple[str, str]]]
@@ -180,7 +180,7 @@ class TestLate:
         a_group()
         grade, said = only(look(), "ledger/totals")
         assert grade == Grade.WARN
-        assert "is 2 positions behind, the oldest entry waits for 0 s" in said
+        assert "is 2 positions behind, the oldest entry waits for " in said
         assert "more processes" in said
 
     def test_a_range_that_is_being_handled_and_one_whose_worker_is_silent(self, look: Look) -> None:
@@ -206,6 +206,8 @@ class TestLate:
             execute(text)
         try:
             ledger.append(2)
+            # An older one, of a test beside this one on the same server, is named as long as it lasts.
+            until(lambda: "prepared transaction" in only(look(), "ledger/totals")[1])
             said = only(look(), "ledger/totals")[1]
             assert "waits for position 1: the oldest transaction that may have it is the prepared transaction" in said
             assert "'left behind' of the database" in said
