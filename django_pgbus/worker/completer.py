@@ -95,6 +95,11 @@ class Completer(ConnectedLoop):
         while (self._outcomes or self._busy or self._writes_counts) and time.monotonic() < until:
             self.wake()
             time.sleep(0.005)
+        return self.idle
+
+    @property
+    def idle(self) -> bool:
+        """Return whether no outcome waits or is being written."""
         return not self._outcomes and not self._busy
 
     @property

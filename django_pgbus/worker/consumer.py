@@ -84,6 +84,7 @@ class Consumer(ConnectedLoop):
         self.may_claim = True  # the heart is confirmed
         self.drained = False
         self._quiet = False  # the last poll began with nothing held and found nothing to claim and nothing due
+        self.empty_at = 0.0 if capsules else float("inf")  # when the last such poll began
         self._claims = False  # a claim is under way
         self._in_doubt_until = 0.0  # a claim had no answer: what it has taken is leased, and nobody here knows of it
         self._poll_fails = False
@@ -369,6 +370,8 @@ class Consumer(ConnectedLoop):
         # What a claim without an answer has taken is seen when its lease has lapsed, and by a look only.
         self._quiet = nothing_held and nothing and polled.looked and began > self._in_doubt_until
         self._claims = False
+        if self._quiet:
+            self.empty_at = began
         if self._plan.burst and nothing_held and nothing and not polled.looked:
             self._line.look_soon()
             self._next_poll = now

@@ -76,6 +76,7 @@ class Follower(ConnectedLoop):
         self._declare_at = 0.0
         self._draining = False
         self.drained = self.idle = not consumers
+        self.empty_at = 0.0 if consumers else float("inf")  # when the last look began that found nothing
         self.failed = 0  # entries that failed
         self.may_claim = True
 
@@ -171,12 +172,14 @@ class Follower(ConnectedLoop):
             return self._finish()
         self._read_notes()
         self._check_logs()
-        looked_in_vain = time.monotonic() >= self._next_look and not self._look()
+        began = time.monotonic()
+        looked_in_vain = began >= self._next_look and not self._look()
         claimed = False
         for lane in self._lanes:
             claimed |= self._apart(lane, self._go_on)
         if looked_in_vain and not claimed:
             self.idle = not any(lane.busy or lane.done for lane in self._lanes)
+            self.empty_at = began
         self._roll_forward()
         if claimed:
             self._next_look = min(self._next_look, time.monotonic() + HUNT_PAUSE)
@@ -489,6 +492,7 @@ class Follower(ConnectedLoop):
             lane.due_at, lane.waits_for_keys = now + self._plan.poll, not found
         if found:
             self._next_look, self._next_roll = 0.0, min(self._next_roll, now + ROLL)
+            self._told()
         return found
 
     def _route(self, lane: Lane) -> bool:
@@ -502,6 +506,7 @@ class Follower(ConnectedLoop):
             self._next_look = 0.0
             return False
         lane.claimed, more = moved
+        self._told()
         return more
 
     # --- what became of it ----------------------------------------------------------------------------

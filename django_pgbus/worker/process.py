@@ -137,6 +137,7 @@ class Process:
         )
         self._deadlines = Deadlines(self._watch, self._run_is_stuck, self._heart.check)
         self._dispatcher = Dispatcher(lambda: self._heart.is_dispatcher and self._heart.alive)
+        self._worked_at = 0.0
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
 
@@ -191,7 +192,13 @@ class Process:
                 return RECYCLE
 
     def _nothing_left(self) -> bool:
-        return self._consumer.idle and self._follower.idle and not self._held and not len(self._completer)
+        """Return whether line and streams were both seen empty since the last work: each may have filled the other."""
+        if not (self._consumer.idle and self._follower.idle and not self._held and self._completer.idle):
+            return False
+        stale = [loop for loop in (self._consumer, self._follower) if loop.empty_at < self._worked_at]
+        for loop in stale:
+            loop.catch_up()
+        return not stale
 
     # --- how it ends ----------------------------------------------------------------------------------
 
@@ -273,6 +280,7 @@ class Process:
         self._completer.put(outcome)
 
     def _after_settlement(self) -> None:
+        self._worked_at = time.monotonic()
         if self._plan.burst and not self._held:
             self._consumer.catch_up()  # Its next look tells whether that was all.
         if self._plan.burst or self._state != "running":

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import threading
 import time
 import uuid
 from datetime import UTC, datetime, timedelta
@@ -18,12 +19,13 @@ from django.test import override_settings
 
 from django_pgbus import Entry, signals
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, RangeLease
+from django_pgbus.queues import wake
 from django_pgbus.streams import exceptions, groups, logs
 from django_pgbus.tasks import runnable
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401
 from tests.running import a_worker, run_burst
-from tests.sessions import execute, sessions, until
+from tests.sessions import PATIENCE, execute, sessions, until
 from tests.streams.following import a_group, a_stream, nothing_declared
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
@@ -1113,6 +1115,24 @@ def test_a_cursor_of_another_log_is_refused_and_accepted_again_when_it_is_repair
 
 
 # --- fan-out --------------------------------------------------------------------------------------------
+
+
+def test_a_burst_runs_what_it_has_routed_after_its_last_look_at_the_line(monkeypatch):
+    monkeypatch.setattr(wake, "notify", lambda notes: None)
+    a_stream(entries=1)
+    seen: list[Entry] = []
+    line_was_empty = threading.Event()
+
+    def handler(entry):
+        seen.append(entry)
+
+    routed(handler, route_to=lambda entry: line_was_empty.wait(PATIENCE) and "mail")
+    with a_worker("@mail", streams=("*",), burst=True, poll=60.0) as worker:
+        consumer = worker.process._consumer
+        until(lambda: worker.process._listener.hears is not None and not consumer._notes and consumer.idle)
+        line_was_empty.set()
+        until(lambda: worker.process._follower.catch_up() or worker.code is not None)
+    assert numbers(seen) == [1]
 
 
 def test_route_to_a_queue_stores_one_message_for_each_entry_and_runs_it_as_a_job():
