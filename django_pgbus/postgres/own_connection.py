@@ -17,6 +17,7 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.postgres.cursors import KeptCursors
 from django_pgbus.postgres.pooler import carrier_of
 from django_pgbus.postgres.statement import Statement
 
@@ -107,6 +108,7 @@ def prepare_statements(connection: Any) -> None:
     """Let each statement be prepared when it is first used, unless a pooler would lend the session to others meanwhile."""
     if carrier_of(connection) is None:
         connection.connection.prepare_threshold = 0
+        connection.pgbus_cursors = KeptCursors(connection)
 
 
 def close(connection: BaseDatabaseWrapper) -> None:

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 from collections import namedtuple
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache
-from typing import Any
+from functools import cache, lru_cache
+from typing import Any, Final, TypeVar
 
 from django.db import connections
 
 from django_pgbus.conf import database
+from django_pgbus.postgres.cursors import KeptCursors
 
+T = TypeVar("T")
 
-@cache
-def _row_type(columns: tuple[str, ...]) -> Any:
-    return namedtuple("Row", columns)
+LONGEST_CACHED: Final = 4096  # psycopg searches a longer text for its parameters each time it is sent
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,19 +33,18 @@ class Statement:
     locks: tuple[str, ...] = ()
     again: tuple[str, ...] = ()
 
+    @property
+    def sent(self) -> str:
+        """Return the text as it goes to the server: a long one without indentation and lines of comment."""
+        return self.sql if len(self.sql) <= LONGEST_CACHED else _compact(self.sql)
+
     def tuples(self, **params: Any) -> list[tuple[Any, ...]]:
         """Run and return all rows as plain tuples, for the hot paths."""
-        # Without the generator of `_execute`, which costs a twentieth of an enqueue.
-        with connections[database()].cursor() as cursor:
-            cursor.execute(self.sql, params or None)
-            rows: list[tuple[Any, ...]] = cursor.fetchall()
-            return rows
+        return self._run(params, _tuples)
 
     def rows(self, **params: Any) -> list[Any]:
         """Run and return all rows, columns by name."""
-        with self._execute(params) as cursor:
-            make = _row_type(tuple(column.name for column in cursor.description))._make
-            return [make(row) for row in cursor.fetchall()]
+        return self._run(params, _rows)
 
     def row(self, **params: Any) -> Any:
         """Run and return the first row, or None."""
@@ -54,11 +52,33 @@ class Statement:
 
     def count(self, **params: Any) -> int:
         """Run and return how many rows it touched."""
-        with self._execute(params) as cursor:
-            return int(cursor.rowcount)
+        return self._run(params, lambda cursor: int(cursor.rowcount))
 
-    @contextmanager
-    def _execute(self, params: dict[str, Any]) -> Iterator[Any]:
-        with connections[database()].cursor() as cursor:
-            cursor.execute(self.sql, params or None)
-            yield cursor
+    def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
+        connection = connections[database()]
+        kept: KeptCursors | None = getattr(connection, "pgbus_cursors", None)
+        if kept is not None and kept.session is connection.connection:
+            return kept.run(self.sent, params or None, read)
+        with connection.cursor() as cursor:
+            cursor.execute(self.sent, params or None)
+            return read(cursor)
+
+
+@lru_cache(maxsize=256)
+def _compact(sql: str) -> str:
+    return "\n".join(line for line in map(str.strip, sql.splitlines()) if not line.startswith("--"))
+
+
+def _tuples(cursor: Any) -> list[tuple[Any, ...]]:
+    rows: list[tuple[Any, ...]] = cursor.fetchall()
+    return rows
+
+
+def _rows(cursor: Any) -> list[Any]:
+    result = cursor.pgresult  # `description` looks up the type of each column too.
+    return list(map(_row_type(tuple(map(result.fname, range(result.nfields))))._make, cursor.fetchall()))
+
+
+@cache
+def _row_type(columns: tuple[bytes, ...]) -> Any:
+    return namedtuple("Row", [column.decode() for column in columns])

@@ -46,7 +46,7 @@ def numbered(sql: str) -> str:
 def prepare(statement: Statement, alias: str = "default") -> str:
     """Return the server's complaint about a statement, empty if it prepares."""
     connections[alias].ensure_connection()
-    result = connections[alias].connection.pgconn.prepare(b"", numbered(statement.sql).encode())
+    result = connections[alias].connection.pgconn.prepare(b"", numbered(statement.sent).encode())
     return "" if result.status == 1 else result.error_message.decode()
 
 
@@ -78,7 +78,7 @@ class LockGuard:
     """
 
     def __init__(self) -> None:
-        self._by_sql = {statement.sql: statement for _, statement in all_statements()}
+        self._by_sql = {statement.sent: statement for _, statement in all_statements()}
         self._transaction: Any = None
         self.held: list[str] = []
         self.seen: list[str] = []
