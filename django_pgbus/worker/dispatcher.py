@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import random
 import time
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from django.db import DatabaseError
+
 from django_pgbus import signals
-from django_pgbus.postgres import is_connection_loss, retrying
+from django_pgbus.postgres import retrying
+from django_pgbus.worker import sql
 from django_pgbus.worker.connected import ConnectedLoop
 from django_pgbus.worker.sweeps import SWEEPS, Sweep
 
@@ -24,6 +26,7 @@ class Dispatcher(ConnectedLoop):
         super().__init__()
         self._elected = elected
         self._sweeps = sweeps
+        self._began = time.monotonic()
         self._due = {sweep.name: 0.0 for sweep in sweeps}
 
     def step(self) -> float:
@@ -36,20 +39,35 @@ class Dispatcher(ConnectedLoop):
 
     def work(self) -> float:
         """Run the sweeps that are due; return the seconds until the next."""
-        for sweep in self._sweeps:
+        now = time.monotonic()
+        due = [sweep for sweep in self._sweeps if self._due[sweep.name] <= now]
+        unused = self._unused() if any(sweep.of for sweep in due) else set()
+        for sweep in due:
             if self.stopping or not self._elected():
                 return 0.0
-            if self._due[sweep.name] <= time.monotonic():
-                wait = sweep.interval * random.uniform(0.9, 1.1)  # noqa: S311
-                self._due[sweep.name] = time.monotonic() + (0.1 if self._sweep(sweep) else wait)
+            more = self._sweep(sweep, is_needed=sweep.of not in unused)
+            self._due[sweep.name] = time.monotonic() + 0.1 if more else self._next_turn(sweep)
         return max(0.0, min(self._due.values()) - time.monotonic())
 
-    def _sweep(self, sweep: Sweep) -> bool:
+    def _next_turn(self, sweep: Sweep) -> float:
+        """Return the next multiple of its interval: sweeps that are due together share one look at what is in use."""
+        return self._began + ((time.monotonic() - self._began) // sweep.interval + 1) * sweep.interval
+
+    def _unused(self) -> set[str]:
+        """Return what the project has none of; nothing where that cannot be told, and each sweep says what is wrong."""
+        try:
+            return {what for what, is_used in sql.IN_USE.row()._asdict().items() if not is_used}
+        except DatabaseError as error:
+            if self.is_loss(error):
+                raise
+            return set()
+
+    def _sweep(self, sweep: Sweep, *, is_needed: bool) -> bool:
         """Run one and return whether there is more to do."""
         try:
-            count = retrying(sweep.function)
+            count = retrying(sweep.function) if is_needed else 0
         except Exception as error:
-            if is_connection_loss(error):
+            if self.is_loss(error):
                 raise
             signals.sweep_failed.send_robust(sender=type(self), name=sweep.name, exception=error)
             return False

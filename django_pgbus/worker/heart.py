@@ -160,11 +160,11 @@ class Heart(ConnectedLoop):
             **self._status(),
         )
         was = self.is_dispatcher
-        if row.dispatcher in (None, self._worker):
+        if row.is_vacant and not row.is_dispatcher:
             term = f"{self._plan.lease} seconds"
             self.is_dispatcher = bool(sql.RUN_FOR_OFFICE.rows(office=OFFICE, worker=self._worker, term=term))
         else:
-            self.is_dispatcher = False
+            self.is_dispatcher = row.is_dispatcher
         if self.is_dispatcher and not was:
             signals.elected.send_robust(sender=type(self), worker=self._worker)
 

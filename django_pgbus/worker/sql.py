@@ -1,30 +1,42 @@
-"""The statements of the workers' own rows: liveness, and who is the dispatcher."""
+"""The statements of the workers' own rows: liveness, who is the dispatcher, and what there is to sweep."""
 
 from django_pgbus.postgres import Statement
 
-# A row that somebody deleted under a living process comes back with its next beat.
+# A row that somebody deleted under a living process comes back with its next beat. The dispatcher renews its term
+# with it. Where another is taking a lapsed term, this waits for that one, and finds that the row is its own no more.
 BEAT = Statement(
     sql="""
-    INSERT INTO pgbus_workers AS worker (id, supervisor, name, host, pid, version, queues, streams, capacity,
-                                         running, superseded, state, listening, lease)
-    VALUES (%(id)s::uuid, %(supervisor)s::uuid, %(name)s::text, %(host)s::text, %(pid)s::int, %(version)s::text,
-            %(queues)s::text, %(streams)s::text, %(capacity)s::int, %(running)s::int, %(superseded)s::int, %(state)s::text,
-            %(listening)s::boolean, %(lease)s::interval)
-    ON CONFLICT (id) DO UPDATE
-    SET running = excluded.running,
-        superseded = excluded.superseded,
-        state = excluded.state,
-        listening = excluded.listening,
-        beat_at = statement_timestamp()
-    RETURNING (SELECT election.worker
-               FROM pgbus_election AS election
+    WITH beaten AS (
+        INSERT INTO pgbus_workers AS worker (id, supervisor, name, host, pid, version, queues, streams, capacity,
+                                             running, superseded, state, listening, lease)
+        VALUES (%(id)s::uuid, %(supervisor)s::uuid, %(name)s::text, %(host)s::text, %(pid)s::int, %(version)s::text,
+                %(queues)s::text, %(streams)s::text, %(capacity)s::int, %(running)s::int, %(superseded)s::int,
+                %(state)s::text, %(listening)s::boolean, %(lease)s::interval)
+        ON CONFLICT (id) DO UPDATE
+        SET running = excluded.running,
+            superseded = excluded.superseded,
+            state = excluded.state,
+            listening = excluded.listening,
+            beat_at = statement_timestamp()
+        RETURNING worker.id
+    ), renewed AS (
+        UPDATE pgbus_election AS election
+        SET until = statement_timestamp() + %(lease)s::interval
+        WHERE election.office = 'dispatcher'
+          AND election.worker = (SELECT id FROM beaten)
+        RETURNING election.worker
+    )
+    SELECT EXISTS (SELECT FROM renewed) AS is_dispatcher,
+           NOT EXISTS (
+               SELECT FROM pgbus_election AS election
                WHERE election.office = 'dispatcher'
-                 AND election.until > statement_timestamp()) AS dispatcher
+                 AND election.until > statement_timestamp()
+           ) AS is_vacant
     """,
-    locks=("workers",),
+    locks=("workers", "election"),
 )
 
-# Asked only by the dispatcher itself, and when there is none: an idle process writes its own row and nothing else.
+# Asked only when there is no dispatcher: an idle process writes its own row and nothing else.
 RUN_FOR_OFFICE = Statement(
     sql="""
     INSERT INTO pgbus_election AS election (office, worker, until)
@@ -69,4 +81,18 @@ FORGET_SILENT = Statement(
     ))
     """,
     locks=("workers",),
+)
+
+# What the project has any of, so that the sweeps of all it does not use are one statement together.
+IN_USE = Statement(
+    sql="""
+    SELECT EXISTS (SELECT FROM pgbus_delayed)
+               OR EXISTS (SELECT FROM pgbus_blocked_executions)
+               OR EXISTS (SELECT FROM pgbus_semaphore_slots) AS waiting,
+           EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,
+           EXISTS (SELECT FROM pgbus_uniqueness_keys) AS keys,
+           EXISTS (SELECT FROM pgbus_batches) AS batches,
+           EXISTS (SELECT FROM pgbus_processed_events) OR EXISTS (SELECT FROM pgbus_event_counts) AS events,
+           EXISTS (SELECT FROM pgbus_streams) AS streams
+    """
 )

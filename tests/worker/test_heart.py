@@ -73,7 +73,7 @@ def test_an_idle_beat_writes_its_own_row_and_nothing_else(hearts):
     sent = []
     one.heart._connection.execute_wrappers.append(lambda run, *args: sent.append(args[0]) or run(*args))
     one.beat()
-    assert sent == [sql.BEAT.sql, sql.RUN_FOR_OFFICE.sql], "the second as the dispatcher"
+    assert sent == [sql.BEAT.sql], "as the dispatcher too"
     one.heart.is_dispatcher = False
     execute("UPDATE pgbus_election SET worker = gen_random_uuid()")
     sent.clear()
@@ -162,6 +162,30 @@ def test_two_that_run_at_the_same_time_and_one_is_elected(hearts):
         two.wait_until_blocked()
         one.commit()
         assert late.result(20) == []
+
+
+def test_the_dispatcher_renews_its_term_with_its_beat(hearts):
+    one = hearts()
+    one.beat()
+    execute("UPDATE pgbus_election SET until = statement_timestamp() - interval '1 second'")
+    one.beat()
+    assert one.heart.is_dispatcher
+    assert execute("SELECT until > statement_timestamp() FROM pgbus_election") == [(True,)]
+
+
+def test_a_late_beat_does_not_take_back_the_term_that_another_is_taking():
+    old, new = uuid.uuid4(), uuid.uuid4()
+    sql.RUN_FOR_OFFICE.rows(office="dispatcher", worker=old, term="-1 s")
+    told = dict.fromkeys(("name", "host", "version", "queues", "streams"), "") | {"state": "running", "listening": True}
+    counted = dict.fromkeys(("pid", "capacity", "running", "superseded"), 1)
+    with sessions(2) as (one, two):
+        one.open()
+        assert one.do(sql.RUN_FOR_OFFICE.rows, office="dispatcher", worker=new, term="10 s")
+        late = two.begin(sql.BEAT.row, id=old, supervisor=None, lease="10 s", **told, **counted)
+        two.wait_until_blocked()
+        one.commit()
+        assert not late.result(20).is_dispatcher
+    assert execute("SELECT worker FROM pgbus_election") == [(new,)]
 
 
 def test_a_row_that_somebody_deleted_comes_back(hearts):

@@ -26,7 +26,7 @@ from tests.benchmarks.report import Report
 from tests.benchmarks.server import Database, Server
 from tests.benchmarks.systems import System, Worker
 
-SECONDS = 20.0
+SECONDS = 60.0  # most sweeps come once a minute
 WARM_UP = 12.0  # more than the ten seconds within which PostgreSQL tells what an idle session did before
 PATIENCE = 60.0  # until the jobs of the warm-up are done
 JOBS = 2000

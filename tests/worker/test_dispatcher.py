@@ -1,0 +1,95 @@
+"""Which sweeps the dispatcher runs, and what it asks where there is nothing to sweep."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+from django.db import connection
+
+from django_pgbus import Batch, Stream, publish
+from django_pgbus.postgres import Statement
+from django_pgbus.worker import dispatcher, sql
+from django_pgbus.worker.dispatcher import Dispatcher
+from django_pgbus.worker.sweeps import SWEEPS
+from tests.line import COMMITTED
+from tests.sessions import execute
+
+pytestmark = COMMITTED
+
+
+@pytest.fixture(autouse=True)
+def _without_the_streams_that_migrate_declares(transactional_db):
+    execute("TRUNCATE pgbus_streams CASCADE")
+
+
+def swept():
+    """Return the names of the sweeps that a dispatcher runs when all are due."""
+    ran = set()
+    noting = [sweep._replace(function=lambda name=sweep.name: ran.add(name) or 0) for sweep in SWEEPS]
+    one = Dispatcher(lambda: True, noting)
+    connection.ensure_connection()
+    one._connection, one._session = connection, connection.connection
+    one.work()
+    return ran
+
+
+def a_batch():
+    with Batch("of nothing"):
+        pass
+
+
+def row(table, columns, values):
+    return lambda: execute(f"INSERT INTO pgbus_{table} ({columns}) VALUES ({values})")
+
+
+def a_slot():
+    row("semaphores", "key, capacity", "'k', 1")()
+    row("semaphore_slots", "key, ordinal, message_id, duration", "'k', 1, 1, 60")()
+
+
+JOB, A_JOB = "id, queue, task, payload", "1, 'default', 't', '{}'"
+DELAYED = row("delayed", f"{JOB}, due_at", f"{A_JOB}, now()")
+PARKED = row("blocked_executions", f"{JOB}, waits_for, key, semaphore", f"{A_JOB}, 'semaphore', 'k', 'k'")
+KEY = row("uniqueness_keys", "key, name, message_id, strategy, queue", "'k', '', 1, 'until_executed', 'default'")
+CLAIM = row("processed_events", "event_id, handler, message_id, delivery", "gen_random_uuid(), 'h', 1, 1")
+
+
+@pytest.mark.parametrize(
+    ("make", "name"),
+    [
+        (DELAYED, "let go on what waits"),
+        (PARKED, "let go on what waits"),
+        (a_slot, "let go on what waits"),
+        (a_slot, "free slots of jobs that are nowhere"),
+        (KEY, "free keys of jobs that are nowhere"),
+        (KEY, "free keys of batches that are nowhere"),
+        (a_batch, "finish batches"),
+        (CLAIM, "purge claims of events"),
+        (lambda: publish("nobody.listens", {}), "sum counts of events"),
+        (lambda: Stream("swept").append({}), "make partitions ahead"),
+    ],
+)
+def test_a_sweep_runs_once_there_is_a_row_of_its_kind(make, name):
+    assert name not in swept()
+    make()
+    assert name in swept()
+
+
+def test_each_sweep_is_of_something_that_is_asked_for():
+    assert {sweep.of for sweep in SWEEPS} == {None, *sql.IN_USE.row()._fields}
+
+
+def test_all_run_where_it_cannot_be_told_what_is_in_use(monkeypatch):
+    monkeypatch.setattr(sql, "IN_USE", Statement(sql="SELECT FROM no_such_table"))
+    assert swept() == {sweep.name for sweep in SWEEPS}
+
+
+def test_an_idle_dispatcher_asks_less_than_once_in_three_seconds(monkeypatch, django_assert_max_num_queries):
+    """With a poll a second and a beat in ten, that is within the one and a half statements a second of P9."""
+    now = 1000.0
+    monkeypatch.setattr(dispatcher, "time", SimpleNamespace(monotonic=lambda: now))
+    one = Dispatcher(lambda: True)
+    with django_assert_max_num_queries(600 // 3):
+        while now < 1600:
+            now += one.work() + 0.003
