@@ -524,7 +524,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery], patience: str = PATIEN
 
     def transition(wait: str | None) -> tuple[list[int], list[Delivery]]:
         claims.wait_at_most(wait)
-        locked = contested(deliveries)
+        locked = _contested(deliveries)
         return hand_back([(d.id, d.delivery) for d in deliveries if d not in locked]), list(locked)
 
     if (done := _if_nobody_is_in_the_way(transition, patience)) is not None:
@@ -535,7 +535,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery], patience: str = PATIEN
     return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
 
 
-def contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
+def _contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
     """Return the deliveries, still leased, whose message another transaction has locked. Locks: messages (skipping)."""
     leases = set(sql.LEASES.tuples(ids=[d.id for d in deliveries]))
     mine = [d for d in deliveries if (d.id, d.delivery, True) in leases]

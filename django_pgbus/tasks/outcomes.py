@@ -25,7 +25,8 @@ class NewWork:
     id: int | None = None  # that it was given before it is stored
 
 
-@dataclass(frozen=True, slots=True)
+# Not frozen, as Success below.
+@dataclass(slots=True)
 class Enqueued:
     """The id a task keeps for life, and when it got it by the database's clock."""
 

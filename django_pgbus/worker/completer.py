@@ -92,7 +92,7 @@ class Completer(ConnectedLoop):
         What was counted is to be written too, but not waited for where it cannot be.
         """
         self._counter.hurries = True
-        while (self._outcomes or self._busy or self._writes_counts) and time.monotonic() < until:
+        while (not self.idle or self._writes_counts) and time.monotonic() < until:
             self.wake()
             time.sleep(0.005)
         return self.idle

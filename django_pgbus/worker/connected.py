@@ -53,9 +53,7 @@ class ConnectedLoop(Loop):
 
     def on_error(self, error: BaseException) -> float:
         """Drop a lost connection; anything else leaves it as it is."""
-        if self._connection is not None and (
-            is_connection_loss(error) or isinstance(error, OperationalError) or self.is_cut_off
-        ):
+        if self._connection is not None and (self.is_loss(error) or isinstance(error, OperationalError)):
             self.disconnect()
         wait = super().on_error(error)
         if self._connection is None:

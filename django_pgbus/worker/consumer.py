@@ -32,7 +32,8 @@ CLAIM_LIMIT: Final = 200  # rows of one claim
 HUNT: Final = 0.055  # seconds of looking on after a wake-up: a producer that has just woken does not wake again
 HUNT_PAUSE: Final = 0.002
 HUNT_PAUSE_AFTER_A_FIND: Final = 0.0005  # who sends back to back has committed the next by then
-LOOK_AGAIN: Final = 0.025  # seconds after something was due
+HUNT_PAUSE_AT_WORK: Final = 0.015  # under steady traffic a hunt never ends, and most of its claims would be in vain
+LOOK_AGAIN: Final = 0.05  # seconds after something was due
 ASK_AGAIN: Final = 0.25  # seconds between pick-ups of what another transaction holds
 DECLARE_AGAIN: Final = 15.0  # seconds until subscriptions are written that could not be
 NUDGE: Final = 0.005  # seconds between looks at buffers that may be stuck behind a long job
@@ -72,6 +73,8 @@ class Consumer(ConnectedLoop):
         self._next_poll = 0.0
         self._next_due = float("inf")
         self._hunt_until = 0.0
+        self._rested_at = 0.0
+        self._claimed_at = 0.0  # when the last round of claims began
         self._found = False  # by a claim of this round
         self._draining = False
         self._returning: list[Delivery] = []  # out of the buffers, not yet back in the line
@@ -144,7 +147,7 @@ class Consumer(ConnectedLoop):
         try:
             self._declare()
         except Exception as error:
-            if is_connection_loss(error):
+            if self.is_loss(error):
                 raise
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         else:
@@ -172,22 +175,37 @@ class Consumer(ConnectedLoop):
             self._hand_back(capsule.stale())
         ask_again = self._ask_again()
         self._found = False
+        at_work_for = self._at_work_for()
         # Before a claim: it tells of pauses, those that began while the connection was lost among them. One that fails, as
         # where somebody has locked a table that claims do not need, lets the next claim go first.
         if not self._poll_fails:
             self._poll_if_due()
-        if self.may_claim and (self._may_find or time.monotonic() < self._hunt_until) and self._claim():
+        if self.may_claim and (self._may_find or self._hunts) and self._claim():
             return 0.0
         if self._poll_fails and self._poll_if_due():
             return 0.0
         now = time.monotonic()
-        if now < self._hunt_until:
-            return HUNT_PAUSE_AFTER_A_FIND if self._found else HUNT_PAUSE
         wait = max(0.0, min(self._next_poll - now, self._next_due - now, ask_again))
+        if self._hunts and self.may_claim:
+            if at_work_for <= HUNT_PAUSE:
+                return HUNT_PAUSE_AFTER_A_FIND if self._found else HUNT_PAUSE
+            wait = min(wait, at_work_for, HUNT_PAUSE_AT_WORK)
         if self._returning:
             wait = min(wait, ASK_AGAIN)
         moving = [capsule.nudge() for capsule in self._capsules]
         return min(wait, NUDGE) if any(moving) else wait
+
+    def _at_work_for(self) -> float:
+        """Return the seconds since a round has last found a capsule in which nothing ran."""
+        now = time.monotonic()
+        if not all(capsule.running for capsule in self._capsules):
+            self._rested_at = now
+        return now - self._rested_at
+
+    @property
+    def _hunts(self) -> bool:
+        """Return whether no claim has begun since the last moment at which a producer may have kept silent."""
+        return self._claimed_at < self._hunt_until
 
     def _read_notes(self) -> None:
         while self._notes:
@@ -211,6 +229,7 @@ class Consumer(ConnectedLoop):
 
     def _claim(self) -> bool:
         """Claim for each capsule; return whether somebody should ask again at once."""
+        self._claimed_at = time.monotonic()
         full = suspects_wait = False
         self._may_find = False  # Before the rooms are read: one that grows meanwhile says so.
         for capsule in self._capsules:

@@ -19,7 +19,6 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.streams import exceptions, groups, handling, keys, leases, logs, routing, sql
 from django_pgbus.streams.consumers import Consumer
@@ -32,7 +31,8 @@ from django_pgbus.worker.loop import FIRST_BACKOFF, backoff
 from django_pgbus.worker.plan import ProcessPlan
 
 HUNT: Final = 0.055  # seconds of looking on after a wake-up: a producer that has just woken does not wake again
-HUNT_PAUSE: Final = 0.004
+HUNT_PAUSE: Final = 0.015
+HUNT_PAUSE_AFTER_A_FIND: Final = 0.004
 BLOCKED: Final = (0.005, 0.25)  # seconds between looks at a hole: a twentieth of how long it is there, within these
 # A process that follows streams and nothing else stays within one and a half statements a second.
 RARER: Final = 1.25  # intervals between two looks that nothing has asked for
@@ -182,7 +182,7 @@ class Follower(ConnectedLoop):
             self.empty_at = began
         self._roll_forward()
         if claimed:
-            self._next_look = min(self._next_look, time.monotonic() + HUNT_PAUSE)
+            self._next_look = min(self._next_look, time.monotonic() + HUNT_PAUSE_AFTER_A_FIND)
             return 0.0
         return self._pause()
 
@@ -250,7 +250,7 @@ class Follower(ConnectedLoop):
             try:
                 groups.declare([lane.consumer])
             except Exception as error:
-                if is_connection_loss(error):
+                if self.is_loss(error):
                     raise
                 signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         found = groups.stored([(lane.consumer.stream, lane.consumer.group) for lane in self._lanes])

@@ -220,7 +220,6 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "hand_back_uncontested": lambda w: lifecycle.hand_back_uncontested(
         [w.running, w.marked, w.limited_running, w.event_running, w.event_marked]
     ),
-    "contested": lambda w: lifecycle.contested([w.running]),
     "reap": lambda w: lifecycle.reap(held(w.running, w.marked, w.limited_running, w.event_running)),
     "release_lapsed": lambda w: lifecycle.release_lapsed([w.lapsed.id, w.marked.id, w.over.id], LEASE),
     "succeed": lambda w: succeed(w.running, w.marked, w.limited_running, w.event_running),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 import uuid
 from types import SimpleNamespace
 
@@ -16,7 +17,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import consumer as consumer_module
 from django_pgbus.worker.capsule import Capsule
-from django_pgbus.worker.consumer import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, Consumer
+from django_pgbus.worker.consumer import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, HUNT_PAUSE_AT_WORK, Consumer
 from django_pgbus.worker.reporting import Reporter
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
 from tests.running import a_plan
@@ -34,6 +35,7 @@ class Shelf(Capsule):
         self.buffer = []
         self.went_stale = []
         self.threads = self
+        self.busy = 0
 
     def room(self):
         return max(0, self.size - len(self.buffer))
@@ -118,6 +120,24 @@ def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(
     assert w.step() == HUNT_PAUSE_AFTER_A_FIND
     assert w.shelf.buffered == 2
     assert w.step() == HUNT_PAUSE
+    w.shelf.busy = 1
+    w.consumer._rested_at -= 1.0
+    assert w.step() == HUNT_PAUSE_AT_WORK
+
+
+def test_a_hunt_ends_with_a_claim_however_late_the_consumer_comes_to_it(worker, monkeypatch):
+    """Who committed in the last pause has not woken, and would wait for the next poll."""
+    monkeypatch.setattr(consumer_module, "HUNT", 60.0)
+    w = worker(poll=60.0)
+    put()
+    w.settle()
+    w.consumer.hear([["ready", "default", 0, False, 1]])
+    w.step()
+    w.step()
+    put()
+    w.consumer._hunt_until = time.monotonic()
+    assert w.step() > HUNT_PAUSE_AT_WORK
+    assert w.shelf.buffered == 2
 
 
 def test_a_note_about_a_queue_unknown_so_far_does_not_overrule_its_pause(worker):
