@@ -332,17 +332,30 @@ def test_a_button_stands_only_where_it_means_something(places: Places, admin_cli
         assert {name for name in ("discard", "hand_back", "run_now", "redrive") if f"/{name}/" in text} == offered
 
 
-@pytest.mark.proves("no-decision-without-its-log-entry")
-def test_without_its_log_entry_nothing_is_done(
-    places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def no_log(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*args: Any, **kwargs: Any) -> None:
         raise RuntimeError("no log")
 
     monkeypatch.setattr(type(LogEntry.objects), "log_actions", refuse)
-    with pytest.raises(RuntimeError):
+
+
+@pytest.mark.proves("no-decision-without-its-log-entry")
+@pytest.mark.usefixtures("no_log")
+def test_without_its_log_entry_nothing_is_retried(places: Places, admin_client: Client) -> None:
+    with pytest.raises(RuntimeError, match="no log"):
         decide(admin_client, places.dead, "redrive")
     assert DeadLetter.objects.filter(pk=places.dead.pk).exists()
+
+
+@pytest.mark.proves("no-decision-without-its-log-entry")
+@pytest.mark.usefixtures("no_log")
+@pytest.mark.parametrize("which", ["ready", "delayed", "dead"])
+def test_without_its_log_entry_nothing_is_discarded(which: str, places: Places, admin_client: Client) -> None:
+    job = getattr(places, which)
+    with pytest.raises(RuntimeError, match="no log"):
+        decide(admin_client, job, "discard")
+    assert type(job).objects.filter(pk=job.pk).exists()
 
 
 @pytest.mark.django_db(transaction=True)

@@ -120,7 +120,7 @@ def test_a_discarded_task_frees_its_slot():
     assert state(second) == "ready"
 
 
-@pytest.mark.proves("a-discard-settles-or-marks")
+@pytest.mark.proves("a-discard-archives-what-does-not-run")
 def test_a_discarded_parked_task_is_settled_at_once():
     enqueue(one, "a")
     second = enqueue(one, "a")

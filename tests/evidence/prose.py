@@ -40,7 +40,8 @@ PostgreSQL (40001).
 ## In short
 
 Each claim of the five promises, what keeps it, and the test that failed without that. A claim links to its rule; all rules
-follow below, promise by promise.
+follow below, promise by promise. *None: Python* says that no statement keeps it, but the function in the next column.
+Numbered guards were taken away one at a time, and the test of the same number failed.
 
 Delivery is **at least once**. A superseded run may still be at work beside its successor, and what it does outside the
 database is not taken back; only the writes of a [transactional](#effects-exactly-once) task happen exactly once.

@@ -59,11 +59,13 @@ def lead(rule: Rule, name: str) -> Removal:
     return next(one for one in removals(rule) if one.name == name or one.name == f"{rule.slug}/{name}")
 
 
-def best(rule: Rule, removal: Removal) -> str:
-    """Return the test that failed without it, if there are several one that is named to show this rule."""
+def best(rule: Rule, removal: Removal) -> list[str]:
+    """Return the tests that failed without it: all of a guard; of a sabotage one, if it can be one that shows this rule."""
     red = [one.test for one in removal.seen if one.red]
+    if removal.name not in rule.sabotages:
+        return red
     mine = {test.id for test in showing(rule.slug)}
-    return next((test for test in red if test.partition("[")[0] in mine), red[0] if red else "")
+    return ([test for test in red if test.partition("[")[0] in mine] or red)[:1]
 
 
 def taken_away(keeper: Keeper, rule: Rule) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final
@@ -75,12 +75,28 @@ class Rule:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Claim:
+    """A row of "In short": a part of a promise, its rule (of any promise), and guards of that rule that were taken away."""
+
+    says: str
+    slug: str
+    guards: tuple[str, ...]
+    sql: tuple[str, ...]  # statements that keep it; those that its guards change need not be named
+    note: str
+
+    @property
+    def rule(self) -> Rule:
+        """Return the rule that keeps it."""
+        return {rule.slug: rule for rule in all_rules()}[self.slug]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Promise:
     """A promise of the product, and the rules it consists of."""
 
     title: str
     says: str
-    lead: tuple[tuple[str, ...], ...]  # each claim in it, the rule that keeps it, and a guard that was taken away
+    lead: tuple[Claim, ...]
     is_measured: bool  # by the benchmarks
     rules: tuple[Rule, ...]
 
@@ -114,10 +130,14 @@ def _promise(told: dict[str, Any]) -> Promise:
     return Promise(
         title=told["title"],
         says=_line(told["says"]),
-        lead=tuple((claim, *guard.split("/")) for claim, guard in told["lead"].items()),
+        lead=tuple(_claim(says, **one) for says, one in told["lead"].items()),
         is_measured=told.get("is_measured", False),
         rules=tuple(_rule(one) for one in told["rule"]),
     )
+
+
+def _claim(says: str, *, rule: str, guards: Sequence[str], sql: Sequence[str] = (), note: str = "") -> Claim:
+    return Claim(says=says, slug=rule, guards=tuple(guards), sql=tuple(sql), note=note)
 
 
 def _rule(told: dict[str, Any]) -> Rule:

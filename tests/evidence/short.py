@@ -6,7 +6,7 @@ from tests.evidence import speed
 from tests.evidence.marked import all_marked, showing
 from tests.evidence.quoting import edited
 from tests.evidence.removals import Removal, best, lead, removals, taken_away
-from tests.evidence.rules import Promise, promises
+from tests.evidence.rules import Claim, Keeper, Promise, promises
 from tests.evidence.words import at, named, table
 
 HEAD = (
@@ -22,21 +22,8 @@ HEAD = (
 
 def leading() -> str:
     """Return the claims of the promises, each with what was taken away and the test that failed then."""
-    rows = []
-    for promise in promises():
-        rules = {rule.slug: rule for rule in promise.rules}
-        for claim, slug, name in promise.lead:
-            removal = lead(rules[slug], name)
-            test = best(rules[slug], removal)
-            rows.append(
-                (
-                    promise.title,
-                    f"[{claim}](#{slug})",
-                    "; ".join(f"{at(edit.at)}: {edited(edit)}" for edit in removal.edits),
-                    named(test) if test else "not recorded yet",
-                )
-            )
-    return table(("Promise", "Claim", "What keeps it, and how it was taken away", "Test that failed then"), rows)
+    head = ("Promise", "Claim", "SQL statements", "What keeps it, and how it was taken away", "Test that failed then")
+    return table(head, [(promise.title, *_cells(claim)) for promise in promises() for claim in promise.lead])
 
 
 def summary() -> str:
@@ -49,6 +36,21 @@ def breaks() -> tuple[int, int]:
     """Return how many guards the suite takes away by itself, and by how many tests."""
     several = [one for one in all_marked() if one.breaks]
     return sum(len(one.breaks) for one in several), len(several)
+
+
+def _cells(claim: Claim) -> tuple[str, ...]:
+    taken = [lead(claim.rule, name) for name in claim.guards]
+    changed = [edit.at for one in taken for edit in one.edits if Keeper(name=edit.at, clause="").statement]
+    return (
+        f"[{claim.says}](#{claim.slug})" + (f". {claim.note}" if claim.note else ""),
+        ", ".join(at(name) for name in dict.fromkeys([*claim.sql, *changed])) or "none: Python",
+        _numbered(["; ".join(f"{at(edit.at)}: {edited(edit)}" for edit in one.edits) for one in taken]),
+        _numbered([", ".join(map(named, best(claim.rule, one))) or "not recorded yet" for one in taken]),
+    )
+
+
+def _numbered(parts: list[str]) -> str:
+    return parts[0] if len(parts) == 1 else " ".join(f"({number}) {part}" for number, part in enumerate(parts, 1))
 
 
 def _numbers(promise: Promise, counted: set[object]) -> tuple[str, ...]:

@@ -33,9 +33,11 @@ def test_every_promise_is_kept_by_statements() -> None:
     assert len(promises()) == 5
     for promise in promises():
         assert any(keeper.statement for rule in promise.rules for keeper in rule.kept_by), promise.title
-        for _, slug, name in promise.lead:
-            (rule,) = (rule for rule in promise.rules if rule.slug == slug)
-            assert lead(rule, name).red, f"{slug}/{name} is not recorded as seen by a test"
+        for claim in promise.lead:
+            assert claim.guards, claim.says
+            assert set(claim.sql) <= {keeper.name for keeper in claim.rule.kept_by if keeper.statement}, claim.says
+            for name in claim.guards:
+                assert lead(claim.rule, name).red, f"{claim.slug}/{name} is not recorded as seen by a test"
 
 
 def test_every_mark_names_a_rule_and_each_rule_has_a_name_of_its_own() -> None:

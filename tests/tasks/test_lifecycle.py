@@ -192,6 +192,17 @@ def test_snoozed_it_waits_and_no_attempt_is_counted():
     assert (delayed.reason, delayed.attempts, delayed.delivery, delayed.errors) == ("snoozed", 0, 1, None)
 
 
+@pytest.mark.proves("claimed-and-archived-many-at-a-time")
+def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_assert_num_queries):
+    ids = put(100)
+    with django_assert_num_queries(1):
+        deliveries = claim(limit=100)
+    assert len(deliveries) == 100
+    with django_assert_num_queries(1):
+        assert succeed(*deliveries) == set(ids)
+
+
+@pytest.mark.proves("failures-end-as-dead-letters")
 @pytest.mark.parametrize("reason", ["exhausted", "gave_up"])
 def test_given_up_it_is_a_dead_letter(reason):
     (id,) = put()
@@ -270,6 +281,7 @@ def test_redriven_it_is_ready_with_fresh_attempts():
     assert (message.attempts, message.delivery, len(message.errors)) == (0, 2, 1)
 
 
+@pytest.mark.proves("a-discard-archives-what-does-not-run")
 @pytest.mark.parametrize("where", ["ready", "delayed"])
 def test_discarded_while_it_waits_it_is_archived_at_once(where):
     (id,) = put()
@@ -281,6 +293,7 @@ def test_discarded_while_it_waits_it_is_archived_at_once(where):
     assert len(archived.errors or []) == (where == "delayed")
 
 
+@pytest.mark.proves("a-discard-archives-what-does-not-run")
 def test_discarded_as_a_dead_letter_it_is_archived_with_a_note():
     (id,) = put()
     give_up(claim_one())
