@@ -17,7 +17,7 @@ from uuid import UUID
 from django_pgbus import signals
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss
-from django_pgbus.queues import heartbeat, sweeps, wake
+from django_pgbus.queues import delayed, heartbeat, sweeps, wake
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.line import Line, Polled
 from django_pgbus.queues.message import Delivery, Level
@@ -74,6 +74,7 @@ class Consumer(ConnectedLoop):
         self._next_due = float("inf")
         self._hunt_until = 0.0
         self._rested_at = 0.0
+        self._latest: list[Delivery] = []  # of the last claim that found something
         self._claimed_at = 0.0  # when the last round of claims began
         self._found = False  # by a claim of this round
         self._draining = False
@@ -196,10 +197,11 @@ class Consumer(ConnectedLoop):
         return min(wait, NUDGE) if any(moving) else wait
 
     def _at_work_for(self) -> float:
-        """Return the seconds since a round has last found a capsule in which nothing ran."""
+        """Return the seconds since a round has last found a capsule idle, or all of the latest find ended."""
         now = time.monotonic()
-        if not all(capsule.running for capsule in self._capsules):
-            self._rested_at = now
+        # Jobs that follow one another must not be slowed by a long one beside them.
+        if all(one.ended for one in self._latest) or not all(capsule.running for capsule in self._capsules):
+            self._rested_at, self._latest = now, []
         return now - self._rested_at
 
     @property
@@ -277,6 +279,7 @@ class Consumer(ConnectedLoop):
             if any(delivery.constraints is not None for delivery in deliveries):
                 deliveries = self._pick_up(capsule, deliveries)
             capsule.put(deliveries)
+            self._latest = deliveries
         self._claims = False
         return claimed, deliveries
 
@@ -346,6 +349,8 @@ class Consumer(ConnectedLoop):
         self._next_due = float("inf")
         moved = lifecycle.move_due(self._queues())
         self._may_find |= bool(moved)
+        if len(moved) >= delayed.BATCH:
+            self._next_due = 0.0  # There may be more.
         wake.announce({Level(queue, priority, suspect) for queue, priority, suspect, _ in moved})
         new = {Level(q, p, s) for q, p, s, _ in moved} - self._levels.keys()
         if new:

@@ -71,6 +71,7 @@ class Follower(ConnectedLoop):
         self._system = ""
         self._notes: deque[int] = deque()
         self._next_look = 0.0
+        self._looked_at = 0.0
         self._next_check = 0.0
         self._next_roll = float("inf")
         self._declare_at = 0.0
@@ -229,7 +230,7 @@ class Follower(ConnectedLoop):
             if now < lane.rests_until:
                 waits.append(lane.rests_until - now)
                 continue
-            if lane.room and now < lane.hunt_until:
+            if lane.room and self._looked_at < lane.hunt_until:  # The last look begins after its end.
                 waits.append(HUNT_PAUSE)
             if lane.blocked_since is not None and lane.room:
                 shortest, longest = BLOCKED
@@ -293,7 +294,7 @@ class Follower(ConnectedLoop):
     def _look(self) -> bool:
         """Look at all groups, and return whether there may be something to claim."""
         lanes = {lane.group.id: lane for lane in self._lanes if lane.group is not None}
-        now = time.monotonic()
+        self._looked_at = now = time.monotonic()
         self._next_look = now + self._plan.poll * RARER
         rows = groups.probe(list(lanes), self._system)
         for row in rows:

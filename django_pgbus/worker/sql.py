@@ -83,7 +83,8 @@ FORGET_SILENT = Statement(
     locks=("workers",),
 )
 
-# What the project has any of, so that the sweeps of all it does not use are one statement together.
+# What the project has any of, so that the sweeps of all it does not use are one statement together. Not of what
+# retention purges: the first living row of such a table may stand behind a great many dead ones.
 IN_USE = Statement(
     sql="""
     SELECT EXISTS (SELECT FROM pgbus_delayed)
@@ -91,8 +92,7 @@ IN_USE = Statement(
                OR EXISTS (SELECT FROM pgbus_semaphore_slots) AS waiting,
            EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,
            EXISTS (SELECT FROM pgbus_uniqueness_keys) AS keys,
-           EXISTS (SELECT FROM pgbus_batches) AS batches,
-           EXISTS (SELECT FROM pgbus_processed_events) OR EXISTS (SELECT FROM pgbus_event_counts) AS events,
+           (SELECT min(id) FROM pgbus_batches WHERE finished_at IS NULL) IS NOT NULL AS batches,
            EXISTS (SELECT FROM pgbus_streams) AS streams
     """
 )

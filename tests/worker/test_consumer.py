@@ -21,7 +21,7 @@ from django_pgbus.worker.consumer import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, HU
 from django_pgbus.worker.reporting import Reporter
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
 from tests.running import a_plan
-from tests.sessions import sessions
+from tests.sessions import execute, sessions
 
 pytestmark = COMMITTED
 
@@ -120,9 +120,23 @@ def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(
     assert w.step() == HUNT_PAUSE_AFTER_A_FIND
     assert w.shelf.buffered == 2
     assert w.step() == HUNT_PAUSE
+    put()
+    w.step()
     w.shelf.busy = 1
     w.consumer._rested_at -= 1.0
     assert w.step() == HUNT_PAUSE_AT_WORK
+    w.shelf.buffer[-1].ended = True
+    assert w.step() == HUNT_PAUSE, "a long job does not slow those that follow one another beside it"
+
+
+def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
+    monkeypatch.setattr(consumer_module, "LOOK_AGAIN", 60.0)
+    execute(
+        "INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) "
+        "SELECT n, 'default', 't', '{}', now() FROM generate_series(1, 3500) AS n"
+    )
+    worker(poll=60.0).settle()
+    assert execute("SELECT count(*) FROM pgbus_delayed") == [(0,)]
 
 
 def test_a_hunt_ends_with_a_claim_however_late_the_consumer_comes_to_it(worker, monkeypatch):
