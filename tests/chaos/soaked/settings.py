@@ -28,7 +28,12 @@ DATABASES = {
         "HOST": parse_qs(_url.query).get("host", [_url.hostname or ""])[0],
         "PORT": parse_qs(_url.query).get("port", [str(_url.port or "")])[0],
         "CONN_MAX_AGE": 60,
-        "OPTIONS": {"application_name": os.environ.get("SOAK_ROLE", "jobs")},
+        "OPTIONS": {
+            "application_name": os.environ.get("SOAK_ROLE", "jobs"),
+            # Planning each statement of the callers anew fills two processors, and then waits measure the machine.
+            "server_side_binding": True,
+            "prepare_threshold": 5,
+        },
     }
 }
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
