@@ -171,8 +171,7 @@ class Soak:
         self._producers = producers
         number = 1
         while producers.poll() is None:
-            time.sleep(max(0.0, began + number * EVERY - time.time()))
-            self._sample()
+            self._sample(soak_processes.yardstick_until(began + number * EVERY))
             self._save()
             number += 1
         self._settle()
@@ -241,7 +240,7 @@ class Soak:
 
     # --- samples ----------------------------------------------------------------------------------------
 
-    def _sample(self) -> None:
+    def _sample(self, yardstick: float) -> None:
         now = time.time()
         self._enter()
         processes = {name: found for name, pid in self._processes() if (found := soak_processes.look(pid)) is not None}
@@ -251,7 +250,7 @@ class Soak:
                 "processes": processes,
                 "server": soak_processes.look_at_server(self._server),
                 "machine": soak_processes.used(),
-                "yardstick": soak_processes.yardstick(),
+                "yardstick": yardstick,
                 "sent": self.books.jobs,
                 "ran": sum(self.books.runs.values()),
                 **self.observer.look(),

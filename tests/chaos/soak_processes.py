@@ -67,6 +67,16 @@ def _command(pid: int) -> bytes:
         return b""
 
 
+def yardstick_until(moment: float) -> float:
+    """Return the mean yardstick, taken once a second until a moment: the speed changes from one to the next."""
+    taken = [yardstick()]
+    while (left := moment - time.time()) > 1.0:
+        time.sleep(1.0)
+        taken.append(yardstick())
+    time.sleep(max(0.0, left))
+    return sum(taken) / len(taken)
+
+
 def yardstick() -> float:
     """Return the milliseconds of processor time of work that never changes: a virtual machine's speed does."""
     began = time.thread_time()

@@ -48,6 +48,7 @@ WHOLE: Final = """
 """
 STATEMENTS: Final = r"""
     SELECT sum(calls) AS calls, sum(total_exec_time) / 1000 AS seconds,
+           sum(shared_blks_hit + shared_blks_read) AS pages,
            count(*) FILTER (WHERE query !~ 'pgbus_stream_\d+_p\d') AS texts,
            count(*) FILTER (WHERE query ~ 'pgbus_stream_\d+_p\d') AS partition_texts,
            (SELECT dealloc FROM pg_stat_statements_info) AS forgotten

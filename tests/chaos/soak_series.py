@@ -148,6 +148,9 @@ def _work(samples: list[Sample]) -> Iterator[Series]:
     yield Series("throughput", "commits", "/s", _rate(samples, lambda sample: sample["whole"]["commits"]), judged=False)
     yield Series("throughput", "statements", "/s", _rate(samples, lambda sample: sample["whole"]["statements_calls"]))
     yield Series("throughput", "WAL", "MB/s", _rate(samples, lambda sample: sample["whole"]["wal"] / (1 << 20)))
+    if all("statements_pages" in sample["whole"] for sample in samples):
+        # Bloat and bad plans show here, however fast the machine is.
+        yield Series("throughput", "pages read", "/s", _rate(samples, lambda s: s["whole"]["statements_pages"]))
     apart = all("statements_partition_texts" in sample["whole"] for sample in samples)
     yield Series(
         "throughput",

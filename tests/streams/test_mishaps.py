@@ -15,6 +15,7 @@ from django_pgbus.models import EntryException, Message, StreamLog
 from django_pgbus.streams import groups, handling, leases, logs
 from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.streams.leases import Failure
+from django_pgbus.worker.follower import HUNT_PAUSE
 from tests.line import long_up  # noqa: F401
 from tests.races.test_ranges import Calm
 from tests.running import a_worker, run_burst
@@ -94,6 +95,25 @@ def test_entries_that_fail_again_and_again_do_not_keep_new_ones_waiting():
         until(lambda: len(seen) > 300)
         stream.append({"bad": False})
         until(lambda: 201 in seen)
+
+
+def test_a_hunt_that_ends_during_a_look_is_followed_by_another_look(monkeypatch):
+    """Who committed after the snapshot of that look has not woken."""
+    a_stream()
+    probe = groups.probe
+    with followed(a_group(takes)) as worker:
+        worker.steps(2)
+
+        def outlasts_the_hunt(*args):
+            rows = probe(*args)
+            worker.lane.hunt_until = worker.lane.hunt_until or time.monotonic()
+            return rows
+
+        monkeypatch.setattr(groups, "probe", outlasts_the_hunt)
+        worker.follower.catch_up()
+        assert worker.session.do(worker.follower.step) <= HUNT_PAUSE
+        worker.follower.catch_up()
+        assert worker.session.do(worker.follower.step) > HUNT_PAUSE
 
 
 def test_a_group_that_is_paused_is_not_looked_at_for_each_note(monkeypatch):
