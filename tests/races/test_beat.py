@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
@@ -32,9 +32,9 @@ def test_it_waits_for_nobody_and_calls_nobody_superseded_who_is_only_locked():
     with sessions() as person:
         person.open()
         person.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", first)
-        execute("SET lock_timeout = '1s'")
-        beat = heartbeat.renew(held, LEASE)
-        execute("RESET lock_timeout")
+        with transaction.atomic():
+            execute("SET LOCAL lock_timeout = '1s'")
+            beat = heartbeat.renew(held, LEASE)
         assert leased_for(first) < 6
         assert leased_for(second) > LEASE - 5
         assert (beat.superseded, locked.superseded) == ([], False)
