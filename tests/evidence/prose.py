@@ -22,7 +22,7 @@ every test is a link, and [one command](#run-it-again) does it again.
   inserts the same. A test prepares each statement on a server and compares the tables; the [lock
   order](architecture/index.md#lock-order) is the same everywhere. Left out are ids that a sequence gives (nobody else has
   them), and the key-share locks of foreign keys between the tables of streams (only deleting a group waits for these).
-- **Shown by**: the one to four best tests. Where it says *run once more without ...*, the test suite itself takes
+- **Shown by**: the best tests. Where it says *run once more without ...*, the test suite itself takes
   that guard away at each run, and the test has to fail then.
 - **Without it**: a guard that was taken away, and what failed: the test, and the first line of why. Where a *run of chaos*
   is named, it was one made for this guard, with the options that stand there; *the* chaos run is [another](#the-chaos-run).
