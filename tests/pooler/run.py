@@ -7,7 +7,8 @@ Run the core of the suite through PgBouncer in transaction mode:
     python tests/pooler/run.py --listen none --short        what the suite runs itself, in a minute
     python tests/pooler/run.py --listen none tests/races -k slots -x       any of pytest's arguments
 
-Starts a PostgreSQL and a PgBouncer of its own. Ends with pytest's exit code.
+Starts a PostgreSQL and a PgBouncer of its own. Ends with pytest's exit code. To be quicker, start it once for each of
+several folders: xdist's processes share the server, and a transaction of one holds back what tests of streams wait for.
 """
 
 from __future__ import annotations

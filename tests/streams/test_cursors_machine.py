@@ -456,7 +456,7 @@ def a_log() -> Iterator[None]:
         Machine.sessions = them
         Machine.can_prepare = execute("SHOW max_prepared_transactions")[0][0] != "0"
         yield
-        for (name,) in execute("SELECT gid FROM pg_prepared_xacts WHERE gid LIKE 'pgbus_test_%%'"):
+        for (name,) in execute("SELECT gid FROM pg_prepared_xacts WHERE database = current_database()"):
             execute(f"ROLLBACK PREPARED '{name}'")
 
 
