@@ -8,8 +8,8 @@ INTRO: Final = """# Evidence
 
 Five promises, taken apart into {rules} rules. For each rule this page names what keeps it (a statement, with the rows
 that it locks and the clause that counts, a constraint, or a function), why that is enough, the tests that show it, and,
-where it was taken away, what failed. All of it can be checked: the statements stand whole [at the end](#the-statements-whole),
-every test is a link, and [one command](#run-it-again) does it again.
+where it was taken away, what failed. All of it can be checked: the statements stand whole
+[at the end](#the-statements-whole), every test is a link, and [one command](#run-it-again) does it again.
 
 ## How to read it
 
