@@ -87,13 +87,13 @@ LOCK_UNFINISHED = Statement(
 )
 
 # A statement of its own after the lock: it sees what was counted while the lock was waited for. Only who has the lock
-# deletes rows here, so nobody is waited for.
+# deletes rows here, so nobody is waited for. Counts are never updated, so each stays at its ctid.
 FOLD = Statement(
     sql="""
     WITH folded AS (
         DELETE FROM pgbus_batch_counts AS counted
-        WHERE counted.id = ANY (ARRAY(
-            SELECT one.id
+        WHERE counted.ctid = ANY (ARRAY(
+            SELECT one.ctid
             FROM pgbus_batch_counts AS one
             -- With an equality the order by id alone would do, and a planner may walk the primary key for it.
             WHERE one.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
@@ -148,7 +148,7 @@ UNFINISHED = Statement(
 
 # Batches of which the counts say that members are outstanding, and none is anywhere: somebody has deleted them by hand.
 # One snapshot sees a member either in one of these places or counted. With BETWEEN it is one probe of an index for each
-# batch; an equality the planner may take for a reason to hash a whole table.
+# batch; an equality the planner may take for a reason to scan a whole table.
 DESERTED = Statement(
     sql="""
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled AS missing
@@ -166,16 +166,19 @@ DESERTED = Statement(
           SELECT 1
           FROM pgbus_messages AS message
           WHERE message.batch_id BETWEEN batch.id AND batch.id
+          OFFSET 0
       )
       AND NOT EXISTS (
           SELECT 1
           FROM pgbus_delayed AS delayed
           WHERE delayed.batch_id BETWEEN batch.id AND batch.id
+          OFFSET 0
       )
       AND NOT EXISTS (
           SELECT 1
           FROM pgbus_blocked_executions AS blocked
           WHERE blocked.batch_id BETWEEN batch.id AND batch.id
+          OFFSET 0
       )
     ORDER BY batch.id
     """
@@ -200,8 +203,8 @@ PURGE = Statement(
 PURGE_COUNTS = Statement(
     sql="""
     DELETE FROM pgbus_batch_counts
-    WHERE id = ANY (ARRAY(
-        SELECT one.id
+    WHERE ctid = ANY (ARRAY(
+        SELECT one.ctid
         FROM pgbus_batch_counts AS one
         WHERE NOT EXISTS (SELECT 1 FROM pgbus_batches AS batch WHERE batch.id = one.batch_id)
         ORDER BY one.id

@@ -81,8 +81,15 @@ class BlockedExecution(Work):
         default_permissions = ("view",)
         indexes = [
             # The candidates of a key stand in the order in which they are promoted: due ones have no `due_at`.
+            # The condition is always true. It keeps the index from whoever names only an id, and would read all of it.
             models.Index(
-                F("waits_for"), F("key"), F("due_at"), F("priority").desc(), F("id"), name="pgbus_blocked_line"
+                F("waits_for"),
+                F("key"),
+                F("due_at"),
+                F("priority").desc(),
+                F("id"),
+                name="pgbus_blocked_line",
+                condition=Q(waits_for__isnull=False),
             ),
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),

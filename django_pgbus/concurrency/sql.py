@@ -5,6 +5,8 @@ Who waits for whom: a promotion skips a semaphore that somebody has locked, and 
 enqueue that must decide at once (`discard`, `raise`) waits for the semaphore, and holds it until its transaction ends.
 Settling deletes its own slot and waits for a beat or a pick-up on that row at most. A statement that takes a slot away
 repeats in its own WHERE what it saw on the slot's row; pick-up changes that row, so one of the two sees the other.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
 from django_pgbus.postgres import Statement
@@ -15,7 +17,7 @@ MISSING = Statement(
     sql="""
     SELECT wanted.key
     FROM unnest(%(keys)s::text[]) AS wanted (key)
-    WHERE NOT EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key)
+    WHERE NOT EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0)
     ORDER BY wanted.key
     """
 )
@@ -83,7 +85,7 @@ SET_CAPACITY = Statement(
     UPDATE pgbus_semaphores AS semaphore
     SET capacity = wanted.capacity
     FROM unnest(%(keys)s::text[], %(capacities)s::int[]) AS wanted (key, capacity)
-    WHERE semaphore.key = wanted.key
+    WHERE semaphore.key = ANY (ARRAY[wanted.key])
       AND semaphore.capacity <> wanted.capacity
     """,
     locks=("semaphores",),
@@ -97,7 +99,7 @@ SET_CAPACITY = Statement(
 LOOK = Statement(
     sql="""
     SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
-           EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key) AS created
+           EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
         SELECT blocked.task, blocked.constraints
@@ -224,7 +226,7 @@ PROMOTE = Statement(
     ), gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         USING chosen
-        WHERE blocked.id = chosen.id
+        WHERE blocked.id = ANY (ARRAY[chosen.id])
         RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
                   blocked.delivery, blocked.attempts, blocked.errors, blocked.batch_id,
                   blocked.event_id, blocked.topic, blocked.enqueued_at, blocked.suspect, blocked.key,
@@ -268,7 +270,7 @@ PARK = Statement(
     ), gone AS (
         DELETE FROM pgbus_messages AS message
         USING mine
-        WHERE message.id = mine.id
+        WHERE message.id = ANY (ARRAY[mine.id])
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.attempts - 1 AS attempts, message.errors, message.constraints,
                   message.batch_id, message.event_id, message.topic,
@@ -322,7 +324,7 @@ MAKE_DUE = Statement(
     SET due_at = NULL,
         parked_at = blocked.due_at
     FROM due
-    WHERE blocked.id = due.id
+    WHERE blocked.id = ANY (ARRAY[due.id])
     RETURNING blocked.waits_for, blocked.key
     """,
     locks=("blocked_executions",),
@@ -343,7 +345,7 @@ MAKE_DUE_NOW = Statement(
     SET due_at = NULL,
         parked_at = statement_timestamp()
     FROM mine
-    WHERE blocked.id = mine.id
+    WHERE blocked.id = ANY (ARRAY[mine.id])
     RETURNING blocked.id, blocked.waits_for, blocked.key
     """,
     locks=("blocked_executions",),
@@ -389,6 +391,7 @@ HAS_WAITERS = Statement(
         WHERE blocked.waits_for = 'key'
           AND blocked.key = wanted.key
           AND blocked.due_at IS NULL
+        OFFSET 0
     )
     ORDER BY wanted.key
     """
@@ -446,7 +449,7 @@ START_LEASES = Statement(
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
     FROM mine
-    WHERE slot.message_id = mine.message_id
+    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
     RETURNING slot.message_id
     """,
     locks=("semaphore_slots",),
@@ -458,17 +461,17 @@ RENEW = Statement(
     WITH mine AS (
         SELECT slot.message_id
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS held (id, delivery)
-        JOIN pgbus_messages AS message ON message.id = held.id
-        JOIN pgbus_semaphore_slots AS slot ON slot.message_id = held.id
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
+        JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
         WHERE message.delivery = held.delivery
           AND message.leased_until > statement_timestamp()
-          AND slot.leased_until IS NOT NULL
+          AND num_nonnulls(slot.leased_until) = 1 -- IS NOT NULL would offer the index of all that are leased
         FOR NO KEY UPDATE OF slot SKIP LOCKED
     )
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
     FROM mine
-    WHERE slot.message_id = mine.message_id
+    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
     """,
     locks=("semaphore_slots",),
 )
@@ -486,7 +489,7 @@ STOP_LEASES = Statement(
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = NULL
     FROM mine
-    WHERE slot.message_id = mine.message_id
+    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
     """,
     locks=("semaphore_slots",),
     again=("semaphore_slots",),
@@ -504,7 +507,7 @@ FREE = Statement(
     )
     DELETE FROM pgbus_semaphore_slots AS slot
     USING mine
-    WHERE slot.message_id = mine.message_id
+    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
     RETURNING slot.key
     """,
     locks=("semaphore_slots",),
@@ -521,18 +524,20 @@ FREE_SEEN = Statement(
         JOIN unnest(%(ids)s::bigint[], %(leases)s::timestamptz[]) AS seen (message_id, leased_until)
           ON seen.message_id = slot.message_id
         WHERE slot.leased_until IS NOT DISTINCT FROM seen.leased_until
+          AND slot.message_id = ANY (%(ids)s::bigint[])
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_messages AS message
               WHERE message.id = slot.message_id
                 AND message.leased_until IS NOT NULL
+              OFFSET 0
           )
         ORDER BY slot.message_id
         FOR UPDATE OF slot
     )
     DELETE FROM pgbus_semaphore_slots AS slot
     USING mine
-    WHERE slot.message_id = mine.message_id
+    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
     RETURNING slot.message_id, slot.key
     """,
     locks=("semaphore_slots",),
@@ -555,7 +560,7 @@ OF_KEY = Statement(
     SELECT slot.message_id, slot.leased_until::text AS leased_until
     FROM pgbus_semaphore_slots AS slot
     WHERE slot.key = %(key)s::text
-    ORDER BY slot.message_id
+    ORDER BY slot.message_id + 0 -- in no index, or all slots would be read by theirs
     LIMIT %(limit)s::int
     """
 )
@@ -564,8 +569,8 @@ OF_KEY = Statement(
 UNOWNED = Statement(
     sql="""
     SELECT looked.message_id, looked.leased_until::text AS leased_until,
-           NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id)
-           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id)
+           NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
            AS unowned
     FROM (
         SELECT slot.message_id, slot.leased_until
@@ -593,8 +598,8 @@ REAP = Statement(
     sql="""
     DELETE FROM pgbus_semaphore_slots AS slot
     WHERE slot.message_id = ANY (%(ids)s::bigint[])
-      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id)
-      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = slot.message_id)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = slot.message_id OFFSET 0)
     RETURNING slot.key
     """,
     locks=("semaphore_slots",),
@@ -607,7 +612,7 @@ UNUSED = Statement(
     SELECT semaphore.key
     FROM pgbus_semaphores AS semaphore
     WHERE semaphore.key > %(after)s::text
-      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
     ORDER BY semaphore.key
     LIMIT %(limit)s::int
     """
@@ -617,12 +622,13 @@ FORGET = Statement(
     sql="""
     DELETE FROM pgbus_semaphores AS semaphore
     WHERE semaphore.key = ANY (%(keys)s::text[])
-      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
       AND NOT EXISTS (
           SELECT 1
           FROM pgbus_blocked_executions AS blocked
           WHERE blocked.waits_for = 'semaphore'
             AND blocked.key = semaphore.key
+          OFFSET 0
       )
     """,
     locks=("semaphores",),
@@ -655,7 +661,7 @@ DISCARD = Statement(
     ), gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         USING mine
-        WHERE blocked.id = mine.id
+        WHERE blocked.id = ANY (ARRAY[mine.id])
         RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
                   blocked.delivery, blocked.attempts, blocked.errors, blocked.constraints, blocked.batch_id,
                   blocked.event_id, blocked.topic, blocked.enqueued_at

@@ -4,6 +4,8 @@ The statements of the claims, with the rows each locks.
 Who waits for whom: taking a claim waits for an open transaction that takes, completes or releases the same one, since
 only its end tells which; a worker waits there for a tenth of a second at most (the patience of a pick-up). All lock in the
 order of (event, handler). The beat and the sweeps skip what is locked.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
 from django_pgbus.postgres import Statement
@@ -34,8 +36,11 @@ LOOK = Statement(
                FROM pgbus_messages AS message
                WHERE message.id = claim.message_id
                  AND NOT message.discard_requested
+               OFFSET 0
            )
-               OR EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id) AS has_message
+               OR EXISTS (
+                   SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id OFFSET 0
+               ) AS has_message
     FROM unnest(%(events)s::uuid[], %(handlers)s::text[]) AS wanted (event_id, handler)
     CROSS JOIN LATERAL (
         SELECT one.*
@@ -44,7 +49,8 @@ LOOK = Statement(
           AND one.handler = wanted.handler
         OFFSET 0
     ) AS claim
-    LEFT JOIN pgbus_messages AS holder ON holder.id = claim.message_id AND holder.delivery = claim.delivery
+    LEFT JOIN pgbus_messages AS holder ON holder.id = ANY (ARRAY[claim.message_id])
+                                      AND holder.delivery = claim.delivery
     """
 )
 
@@ -84,6 +90,7 @@ TAKE = Statement(
                    WHERE message.id = claim.message_id
                      AND message.delivery = claim.delivery
                      AND message.leased_until IS NOT NULL
+                   OFFSET 0
                )))
     RETURNING claim.message_id
     """,
@@ -97,15 +104,16 @@ STAMP = Statement(
         SELECT claim.event_id, claim.handler
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS held (id, delivery)
         JOIN pgbus_processed_events AS claim ON claim.message_id = held.id AND claim.delivery = held.delivery
-        WHERE claim.completed_at IS NULL
+        WHERE claim.message_id = ANY (%(ids)s::bigint[])
+          AND claim.completed_at IS NULL
         FOR NO KEY UPDATE OF claim SKIP LOCKED
     )
     UPDATE pgbus_processed_events AS claim
     SET processed_at = statement_timestamp(),
         leased_until = statement_timestamp() + %(lease)s::interval
     FROM mine
-    WHERE claim.event_id = mine.event_id
-      AND claim.handler = mine.handler
+    WHERE claim.event_id = ANY (ARRAY[mine.event_id])
+      AND claim.handler = ANY (ARRAY[mine.handler])
     """,
     locks=("processed_events",),
 )
@@ -138,14 +146,15 @@ RELEASE = Statement(
         SELECT claim.event_id, claim.handler
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS ended (id, delivery)
         JOIN pgbus_processed_events AS claim ON claim.message_id = ended.id AND claim.delivery = ended.delivery
-        WHERE claim.completed_at IS NULL
+        WHERE claim.message_id = ANY (%(ids)s::bigint[])
+          AND claim.completed_at IS NULL
         ORDER BY claim.event_id::text COLLATE "C", claim.handler
         FOR UPDATE OF claim
     )
     DELETE FROM pgbus_processed_events AS claim
     USING mine
-    WHERE claim.event_id = mine.event_id
-      AND claim.handler = mine.handler
+    WHERE claim.event_id = ANY (ARRAY[mine.event_id])
+      AND claim.handler = ANY (ARRAY[mine.handler])
     RETURNING claim.message_id
     """,
     locks=("processed_events",),
@@ -185,7 +194,7 @@ SUM_COUNTS = Statement(
     ), gone AS (
         DELETE FROM pgbus_event_counts AS counted
         USING mine
-        WHERE counted.id = mine.id
+        WHERE counted.id = ANY (ARRAY[mine.id])
         RETURNING counted.status, counted.reason, counted.name, counted.amount, counted.last_at
     ), summed AS (
         INSERT INTO pgbus_event_counts (status, reason, name, amount, last_at)
@@ -237,8 +246,8 @@ PURGE_CLAIMS = Statement(
     )
     DELETE FROM pgbus_processed_events AS claim
     USING old
-    WHERE claim.event_id = old.event_id
-      AND claim.handler = old.handler
+    WHERE claim.event_id = ANY (ARRAY[old.event_id])
+      AND claim.handler = ANY (ARRAY[old.handler])
     """,
     locks=("processed_events",),
 )
@@ -252,16 +261,16 @@ PURGE_DESERTED = Statement(
         FROM pgbus_processed_events AS claim
         WHERE claim.completed_at IS NULL
           AND coalesce(claim.leased_until, '-infinity') < statement_timestamp() - %(age)s::interval
-          AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = claim.message_id)
-          AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id)
+          AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = claim.message_id OFFSET 0)
+          AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id OFFSET 0)
         ORDER BY claim.message_id
         LIMIT %(limit)s::int
         FOR UPDATE OF claim SKIP LOCKED
     )
     DELETE FROM pgbus_processed_events AS claim
     USING deserted
-    WHERE claim.event_id = deserted.event_id
-      AND claim.handler = deserted.handler
+    WHERE claim.event_id = ANY (ARRAY[deserted.event_id])
+      AND claim.handler = ANY (ARRAY[deserted.handler])
     """,
     locks=("processed_events",),
 )

@@ -1,8 +1,8 @@
 """
 Cursors that a connection of our own keeps, one for each statement.
 
-The driver works out anew for each cursor how to write the parameters and read the columns: half of what a statement
-with few rows costs in Python. Never on a caller's connection, where `cursor()` is what checks and tools hook into.
+The driver works out anew for each cursor how to write the parameters and read the columns. Never on a caller's
+connection, where `cursor()` is what checks and tools hook into.
 """
 
 from __future__ import annotations

@@ -52,6 +52,8 @@ PIN_PLANS = SessionSettings(
            set_config('plan_cache_mode', 'force_generic_plan', false)
     """
 )
+# For the sweeps, which do sort and group: a plan made while a table was empty is kept while it fills.
+BY_INDEX = SessionSettings(sql="SELECT set_config('enable_seqscan', 'off', false)")
 # What somebody set for all sessions of the database or role: ours rest for long, and are written for READ COMMITTED. Their
 # statements take less than a millisecond; before PostgreSQL 18 a pinned plan looks so expensive that each would be
 # compiled for half a second. The server is to notice a host that was cut off as we do: meanwhile it keeps what a session has

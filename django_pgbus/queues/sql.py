@@ -4,6 +4,8 @@ The statements of the line, the delayed, the archive and the dead letters, with 
 Who waits for whom: claims, movers, looks and beats skip what is locked and wait for nobody. Settling waits for a
 beat or a claim on the same row, each one short statement. Nothing here waits for a caller's transaction, but for
 the person who discards a job in one.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
 from django_pgbus.postgres import Statement
@@ -114,7 +116,7 @@ RUN_NOW = Statement(
     ), gone AS (
         DELETE FROM pgbus_delayed AS delayed
         USING mine
-        WHERE delayed.id = mine.id
+        WHERE delayed.id = ANY (ARRAY[mine.id])
         RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
                   delayed.delivery, delayed.attempts, delayed.errors,
                   delayed.constraints, delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
@@ -301,7 +303,7 @@ RENEW = Statement(
     WITH mine AS (
         SELECT message.id, held.started
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(started)s::boolean[]) AS held (id, delivery, started)
-        JOIN pgbus_messages AS message ON message.id = held.id
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
         WHERE message.delivery = held.delivery
           AND (message.leased_until > statement_timestamp()
                OR (message.leased_until IS NOT NULL
@@ -312,7 +314,7 @@ RENEW = Statement(
     SET leased_until = statement_timestamp() + %(lease)s::interval,
         started = message.started OR mine.started
     FROM mine
-    WHERE message.id = mine.id
+    WHERE message.id = ANY (ARRAY[mine.id])
     RETURNING message.id, message.discard_requested
     """,
     locks=("messages",),
@@ -380,7 +382,7 @@ SUCCEED = Statement(
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(results)s::text[],
                      %(ran_for)s::float8[], %(ended_ago)s::float8[])
               AS outcome (id, delivery, result, ran_for, ended_ago)
-        WHERE message.id = outcome.id
+        WHERE message.id = ANY (ARRAY[outcome.id])
           AND message.delivery = outcome.delivery
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
@@ -412,7 +414,7 @@ PUT_OFF = Statement(
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(delays)s::float8[], %(reasons)s::text[],
                      %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
               AS outcome (id, delivery, delay, reason, error, ran_for, ended_ago)
-        WHERE message.id = outcome.id
+        WHERE message.id = ANY (ARRAY[outcome.id])
           AND message.delivery = outcome.delivery
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
@@ -462,7 +464,7 @@ GIVE_UP = Statement(
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(reasons)s::text[], %(not_run)s::int[],
                      %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
               AS outcome (id, delivery, reason, not_run, error, ran_for, ended_ago)
-        WHERE message.id = outcome.id
+        WHERE message.id = ANY (ARRAY[outcome.id])
           AND message.delivery = outcome.delivery
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
@@ -511,7 +513,7 @@ SKIP = Statement(
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(notes)s::text[]) AS skipped (id, delivery, note)
-        WHERE message.id = skipped.id
+        WHERE message.id = ANY (ARRAY[skipped.id])
           AND message.delivery = skipped.delivery
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
@@ -546,7 +548,7 @@ SETTLED = Statement(
     SELECT id, delivery - CASE WHEN leased_until IS NULL THEN 0 ELSE 1 END
     FROM pgbus_messages
     WHERE id = ANY (%(ids)s::bigint[])
-      AND NOT suspect
+      AND suspect IS NOT TRUE -- NOT suspect would offer the index of the line
     """
 )
 
@@ -588,7 +590,7 @@ RETURN_TO_LINE = Statement(
         ready_at = statement_timestamp(),
         position = nextval('pgbus_position')
     FROM mine
-    WHERE message.id = mine.id
+    WHERE message.id = ANY (ARRAY[mine.id])
     RETURNING message.id, message.queue, message.priority, message.suspect, message.position,
               message.constraints IS NOT NULL AS constrained, message.event_id
     """,
@@ -666,7 +668,7 @@ RELEASE_LAPSED = Statement(
         ready_at = statement_timestamp(),
         position = nextval('pgbus_position')
     FROM judged
-    WHERE message.id = judged.id
+    WHERE message.id = ANY (ARRAY[judged.id])
     RETURNING message.id, message.queue, message.priority, message.suspect, message.position
     """,
     locks=("messages",),
@@ -691,7 +693,7 @@ SETTLE_MARKED = Statement(
     ), gone AS (
         DELETE FROM pgbus_messages AS message
         USING mine
-        WHERE message.id = mine.id
+        WHERE message.id = ANY (ARRAY[mine.id])
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.attempts, message.errors,
                   message.constraints, message.batch_id, message.event_id, message.topic, message.enqueued_at,
@@ -723,7 +725,7 @@ DISCARD_READY = Statement(
     ), gone AS (
         DELETE FROM pgbus_messages AS message
         USING mine
-        WHERE message.id = mine.id
+        WHERE message.id = ANY (ARRAY[mine.id])
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.attempts, message.errors, message.constraints, message.batch_id,
                   message.event_id, message.topic, message.enqueued_at
@@ -749,7 +751,7 @@ DISCARD_DELAYED = Statement(
     ), gone AS (
         DELETE FROM pgbus_delayed AS delayed
         USING mine
-        WHERE delayed.id = mine.id
+        WHERE delayed.id = ANY (ARRAY[mine.id])
         RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
                   delayed.delivery, delayed.attempts, delayed.errors, delayed.constraints, delayed.batch_id,
                   delayed.event_id, delayed.topic, delayed.enqueued_at
@@ -777,7 +779,7 @@ MARK_DISCARD = Statement(
     UPDATE pgbus_messages AS message
     SET discard_requested = true
     FROM mine
-    WHERE message.id = mine.id
+    WHERE message.id = ANY (ARRAY[mine.id])
     RETURNING message.id
     """,
     locks=("messages",),
@@ -820,7 +822,7 @@ REDRIVE = Statement(
     ), gone AS (
         DELETE FROM pgbus_dead_letters AS letter
         USING mine
-        WHERE letter.id = mine.id
+        WHERE letter.id = ANY (ARRAY[mine.id])
         RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
                   letter.delivery, letter.errors, letter.constraints, letter.event_id, letter.topic, letter.enqueued_at
     )
@@ -869,7 +871,7 @@ DISCARD_DEAD = Statement(
     ), gone AS (
         DELETE FROM pgbus_dead_letters AS letter
         USING mine
-        WHERE letter.id = mine.id
+        WHERE letter.id = ANY (ARRAY[mine.id])
         RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
                   letter.delivery, letter.attempts, letter.errors,
                   letter.constraints, letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at, letter.worker,
@@ -990,8 +992,9 @@ FORGET_LEVELS = Statement(
               WHERE message.queue = stale.queue
                 AND message.priority = stale.priority
                 AND message.suspect = stale.suspect
+              OFFSET 0
           )
-          AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.queue = stale.queue)
+          AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.queue = stale.queue OFFSET 0)
         ORDER BY stale.queue, stale.priority, stale.suspect
         LIMIT %(limit)s::int
         FOR UPDATE OF stale SKIP LOCKED

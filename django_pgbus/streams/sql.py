@@ -4,6 +4,8 @@ The statements of consumer groups, with the rows each locks.
 Who waits for whom: whoever claims for a group, or rewinds it, waits for the other one at the group's cursor, and holds it
 for one statement (two, if the group has a key). The end of a range waits for nobody but a rewind and a claim of the same
 lapsed range. Appending waits for nobody.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
 from django_pgbus.postgres import Statement
@@ -38,6 +40,7 @@ PROBE = Statement(
            EXISTS (
                SELECT FROM pgbus_stream_leases AS lease
                WHERE lease.group_id = groups.id AND lease.until < statement_timestamp()
+               OFFSET 0
            ) AS lapsed,
            (
                SELECT extract(epoch FROM min(exception.due_at) - statement_timestamp())::float8
@@ -209,13 +212,13 @@ BEGIN_AGAIN = Statement(
         SELECT lease.id
         FROM pgbus_stream_leases AS lease
         WHERE lease.token = %(token)s::uuid
-        ORDER BY lease.id
+        ORDER BY lease.token
         FOR NO KEY UPDATE SKIP LOCKED
     )
     UPDATE pgbus_stream_leases AS lease
     SET reclaims = lease.reclaims + 1
     FROM mine
-    WHERE lease.id = mine.id
+    WHERE lease.id = ANY (ARRAY[mine.id])
     RETURNING lease.id, lease.low, lease.high, lease.reclaims
     """,
     locks=("stream_leases",),
@@ -239,7 +242,7 @@ RECLAIM = Statement(
         claimed_at = statement_timestamp(),
         reclaims = lease.reclaims + 1
     FROM lapsed
-    WHERE lease.id = lapsed.id
+    WHERE lease.id = ANY (ARRAY[lapsed.id])
     RETURNING lease.id, lease.low, lease.high, lease.reclaims
     """,
     locks=("stream_leases",),
@@ -251,13 +254,13 @@ RENEW = Statement(
         SELECT lease.id
         FROM pgbus_stream_leases AS lease
         WHERE lease.token = ANY (%(tokens)s::uuid[])
-        ORDER BY lease.id
+        ORDER BY lease.token
         FOR NO KEY UPDATE SKIP LOCKED
     )
     UPDATE pgbus_stream_leases AS lease
     SET until = statement_timestamp() + %(lease)s::interval
     FROM mine
-    WHERE lease.id = mine.id
+    WHERE lease.id = ANY (ARRAY[mine.id])
     """,
     locks=("stream_leases",),
 )
@@ -274,7 +277,7 @@ RENEW_EXCEPTIONS = Statement(
     UPDATE pgbus_stream_exceptions AS exception
     SET until = statement_timestamp() + %(lease)s::interval
     FROM mine
-    WHERE exception.id = mine.id
+    WHERE exception.id = ANY (ARRAY[mine.id])
     """,
     locks=("stream_exceptions",),
 )
@@ -296,7 +299,7 @@ COMMIT = Statement(
         RETURNING id, group_id
     ), keys AS (
         DELETE FROM pgbus_stream_keys
-        WHERE lease_id IN (SELECT id FROM lease)
+        WHERE lease_id = (SELECT id FROM lease)
     ), failed AS (
         INSERT INTO pgbus_stream_exceptions
             (group_id, position, attempts, due_at, key, exception, traceback, failed_at, status, payload, appended_at)
@@ -354,7 +357,7 @@ TAKE_APART = Statement(
         RETURNING id, group_id, low, high
     ), keys AS (
         DELETE FROM pgbus_stream_keys
-        WHERE lease_id IN (SELECT id FROM lease)
+        WHERE lease_id = (SELECT id FROM lease)
     )
     INSERT INTO pgbus_stream_exceptions (group_id, position, key, exception)
     SELECT lease.group_id, apart.position, apart.key, %(reason)s::text
@@ -379,7 +382,7 @@ LAPSE = Statement(
     SET until = statement_timestamp() - interval '1 second',
         reclaims = greatest(lease.reclaims - %(stopped)s::boolean::int, -1)
     FROM held
-    WHERE lease.id = held.id
+    WHERE lease.id = ANY (ARRAY[held.id])
     """,
     locks=("stream_leases",),
 )
@@ -414,7 +417,7 @@ BLOCKED_KEYS = Statement(
           )
        OR EXISTS (
               SELECT FROM pgbus_stream_keys AS held
-              JOIN pgbus_stream_leases AS lease ON lease.id = held.lease_id
+              JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
               WHERE held.group_id = %(group)s::bigint
                 AND held.key = wanted.key
                 AND lease.low < %(low)s::bigint
@@ -446,7 +449,7 @@ CLAIM_EXCEPTIONS = Statement(
                  )
                  AND NOT EXISTS (
                      SELECT FROM pgbus_stream_keys AS held
-                     JOIN pgbus_stream_leases AS lease ON lease.id = held.lease_id
+                     JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
                      WHERE held.group_id = exception.group_id
                        AND held.key = exception.key
                        AND lease.low < exception.position
@@ -461,7 +464,7 @@ CLAIM_EXCEPTIONS = Statement(
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     FROM due
-    WHERE exception.id = due.id
+    WHERE exception.id = ANY (ARRAY[due.id])
     RETURNING exception.id, exception.position, exception.attempts, exception.key
     """,
     locks=("stream_exceptions",),
@@ -540,7 +543,7 @@ REDRIVE = Statement(
         attempts = 0,
         due_at = statement_timestamp()
     FROM dead
-    WHERE exception.id = dead.id
+    WHERE exception.id = ANY (ARRAY[dead.id])
     RETURNING exception.group_id
     """,
     locks=("stream_exceptions",),
@@ -558,7 +561,7 @@ DISCARD = Statement(
     )
     DELETE FROM pgbus_stream_exceptions AS exception
     USING chosen
-    WHERE exception.id = chosen.id
+    WHERE exception.id = ANY (ARRAY[chosen.id])
     RETURNING exception.group_id
     """,
     locks=("stream_exceptions",),
@@ -576,7 +579,7 @@ PURGE_DEAD = Statement(
     )
     DELETE FROM pgbus_stream_exceptions AS exception
     USING old
-    WHERE exception.id = old.id
+    WHERE exception.id = ANY (ARRAY[old.id])
     """,
     locks=("stream_exceptions",),
 )
@@ -658,12 +661,12 @@ DROP_LEASES = Statement(
             until = statement_timestamp() - interval '1 second',
             reclaims = greatest(lease.reclaims - 1, -1)
         FROM above
-        WHERE lease.id = above.id
+        WHERE lease.id = ANY (ARRAY[above.id])
           AND above.low < %(position)s::bigint
     )
     DELETE FROM pgbus_stream_leases AS lease
     USING above
-    WHERE lease.id = above.id
+    WHERE lease.id = ANY (ARRAY[above.id])
       AND above.low >= %(position)s::bigint
     """,
     locks=("stream_leases",),
@@ -672,7 +675,7 @@ DROP_KEYS = Statement(
     sql="""
     DELETE FROM pgbus_stream_keys AS held
     WHERE held.group_id = %(group)s::bigint
-      AND NOT EXISTS (SELECT FROM pgbus_stream_leases AS lease WHERE lease.id = held.lease_id)
+      AND NOT EXISTS (SELECT FROM pgbus_stream_leases AS lease WHERE lease.id = held.lease_id OFFSET 0)
     """,
     locks=("stream_keys",),
 )
@@ -688,7 +691,7 @@ DROP_EXCEPTIONS = Statement(
     )
     DELETE FROM pgbus_stream_exceptions AS exception
     USING above
-    WHERE exception.id = above.id
+    WHERE exception.id = ANY (ARRAY[above.id])
     """,
     locks=("stream_exceptions",),
 )
@@ -818,8 +821,12 @@ UNROUTED = LogStatement(
            CASE WHEN routed.position IS NULL THEN visible.payload::text END,
            routed.position IS NOT NULL
     FROM visible
-    LEFT JOIN pgbus_stream_routed AS routed
-        ON routed.group_id = %(group)s::bigint AND routed.position = visible.position
+    LEFT JOIN LATERAL (
+        SELECT routed.position
+        FROM pgbus_stream_routed AS routed
+        WHERE routed.group_id = %(group)s::bigint AND routed.position = visible.position
+        OFFSET 0
+    ) AS routed ON true
     """
 )
 ROUTE = Statement(

@@ -158,7 +158,7 @@ FREE_BATCH_KEYS = Statement(
     )
     DELETE FROM pgbus_uniqueness_keys AS held
     USING mine
-    WHERE held.key = mine.key
+    WHERE held.key = ANY (ARRAY[mine.key])
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),

@@ -4,6 +4,8 @@ The statements of the uniqueness keys, with the rows each locks.
 Who waits for whom: taking a key waits for an open transaction that takes or frees the same one, since only its end
 tells which. Keys are taken and freed in ascending order, so two who take many cannot wait for each other. The reaper
 skips what is locked.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
 from django_pgbus.postgres import Statement
@@ -17,7 +19,9 @@ TAKE = Statement(
            wanted.key, wanted.name, wanted.message_id, wanted.delivery, 'while_executing', wanted.queue
     FROM unnest(%(keys)s::text[], %(names)s::text[], %(ids)s::bigint[], %(deliveries)s::int[], %(queues)s::text[])
          WITH ORDINALITY AS wanted (key, name, message_id, delivery, queue, nth)
-    LEFT JOIN pgbus_uniqueness_keys AS own ON own.key = wanted.key AND own.message_id = wanted.message_id
+    LEFT JOIN LATERAL (
+        SELECT one.key, one.message_id FROM pgbus_uniqueness_keys AS one WHERE one.key = wanted.key OFFSET 0
+    ) AS own ON own.message_id = wanted.message_id
     ORDER BY wanted.key, own.key IS NULL, wanted.nth
     ON CONFLICT (key) DO UPDATE
     SET delivery = excluded.delivery,
@@ -60,7 +64,7 @@ FREE = Statement(
     )
     DELETE FROM pgbus_uniqueness_keys AS held
     USING mine
-    WHERE held.key = mine.key
+    WHERE held.key = ANY (ARRAY[mine.key])
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),
@@ -72,7 +76,7 @@ RESERVE = Statement(
     INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
     SELECT wanted.key, message.id, 'while_executing', message.queue
     FROM unnest(%(keys)s::text[], %(ids)s::bigint[]) AS wanted (key, id)
-    JOIN pgbus_messages AS message ON message.id = wanted.id
+    JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[wanted.id])
     ORDER BY wanted.key
     ON CONFLICT (key) DO NOTHING
     """
@@ -91,7 +95,7 @@ SILENT = Statement(
       AND NOT (
           held.delivery IS NULL
           AND held.created_at > statement_timestamp() - %(lease)s::interval
-          AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id)
+          AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_queue_states AS state
@@ -107,6 +111,7 @@ SILENT = Statement(
             AND message.leased_until IS NOT NULL
             AND (message.leased_until >= statement_timestamp()
                  OR statement_timestamp() <= pg_postmaster_start_time() + %(lease)s::interval)
+          OFFSET 0
       )
     ORDER BY held.key
     """
@@ -121,7 +126,7 @@ TAKE_AWAY = Statement(
         JOIN unnest(%(keys)s::text[], %(ids)s::bigint[], %(deliveries)s::int[]) AS silent (key, message_id, delivery)
           ON silent.key = held.key
         WHERE held.key = ANY (%(keys)s::text[])
-          AND held.message_id = silent.message_id
+          AND held.message_id = ANY (ARRAY[silent.message_id])
           AND held.delivery IS NOT DISTINCT FROM silent.delivery
           AND held.strategy = 'while_executing'
           AND NOT EXISTS (
@@ -130,13 +135,14 @@ TAKE_AWAY = Statement(
               WHERE message.id = held.message_id
                 AND message.delivery = held.delivery
                 AND message.leased_until IS NOT NULL
+              OFFSET 0
           )
         ORDER BY held.key
         FOR UPDATE OF held SKIP LOCKED
     )
     DELETE FROM pgbus_uniqueness_keys AS held
     USING mine
-    WHERE held.key = mine.key
+    WHERE held.key = ANY (ARRAY[mine.key])
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),
@@ -149,9 +155,11 @@ UNOWNED = Statement(
     sql="""
     SELECT looked.key,
            looked.strategy <> 'until_finished'
-           AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id)
-           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id)
-           AND NOT EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (
+               SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id OFFSET 0
+           )
            AS unowned
     FROM (
         SELECT held.key, held.message_id, held.strategy
@@ -181,9 +189,9 @@ REAP = Statement(
     DELETE FROM pgbus_uniqueness_keys AS held
     WHERE held.key = ANY (%(keys)s::text[])
       AND held.strategy <> 'until_finished'
-      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id)
-      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = held.message_id)
-      AND NOT EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = held.message_id)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = held.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = held.message_id OFFSET 0)
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),

@@ -10,6 +10,7 @@ from django.db import DatabaseError
 
 from django_pgbus import signals
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.worker import sql
 from django_pgbus.worker.connected import ConnectedLoop
 from django_pgbus.worker.sweeps import SWEEPS, Sweep
@@ -36,6 +37,10 @@ class Dispatcher(ConnectedLoop):
             self.outage.leave(self)
             return NOT_ELECTED
         return super().step()
+
+    def connected(self) -> None:
+        """Let rows be found by their indexes, whatever the statistics say."""
+        BY_INDEX.hold()
 
     def work(self) -> float:
         """Run the sweeps that are due; return the seconds until the next."""

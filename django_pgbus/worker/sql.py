@@ -44,8 +44,7 @@ RUN_FOR_OFFICE = Statement(
     ON CONFLICT (office) DO UPDATE
     SET worker = excluded.worker,
         until = excluded.until
-    WHERE election.worker = excluded.worker
-       OR election.until <= statement_timestamp()
+    WHERE election.until <= statement_timestamp()
     RETURNING election.worker
     """,
     locks=("election",),

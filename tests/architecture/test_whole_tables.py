@@ -3,25 +3,28 @@ No statement of a worker's own connections reads a whole table, not even by an i
 
 These connections must not sort (the pins), so that a planner takes an index for the order wherever there is one: it reads
 the table from end to end, though another index would find the few rows that are wanted.
+
+And a queue that keeps up is empty whenever a vacuum counts it. From then on the planner believes in one row, however many
+come, and reading all of that one row seems cheaper than looking it up.
 """
 
 from __future__ import annotations
 
 import json
 import re
+from typing import NamedTuple
 
 import psycopg
 import pytest
 from django.db import connection
 
-from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from tests.architecture.statements import all_statements, numbered
 from tests.line import COMMITTED, long_up  # noqa: F401
-from tests.sessions import sessions
+from tests.sessions import execute, sessions
 
 pytestmark = COMMITTED
 
-ROWS = 20_000
 FILL = {
     "pgbus_messages": "(id, queue, task, payload, event_id, topic) "
     "SELECT n, 'default', 't', '{}', md5(n::text)::uuid, 'topic'",
@@ -33,11 +36,34 @@ FILL = {
     "pgbus_uniqueness_keys": "(key, name, message_id, delivery, strategy, queue) "
     "SELECT 'k' || n, '', n, 1, 'while_executing', 'default'",
     "pgbus_processed_events": "(event_id, handler, message_id, delivery) SELECT md5(n::text)::uuid, 'h', n, 1",
+    "pgbus_dead_letters": "(id, queue, task, payload, reason) SELECT n, 'default', 't', '{}', 'exhausted'",
+    "pgbus_batch_counts": "(id, batch_id, added, succeeded, failed) SELECT n, n / 10, 1, 0, 0",
+    "pgbus_stream_leases": "(id, token, group_id, low, high, worker, until) "
+    "SELECT n, md5(n::text)::uuid, n / 10, n, n + 1, md5('')::uuid, now()",
+    "pgbus_stream_keys": "(id, lease_id, group_id, key) SELECT n, n / 10, n / 100, 'k' || n",
+    "pgbus_stream_exceptions": "(id, group_id, position, key) SELECT n, n / 100, n, 'k' || n",
+    "pgbus_stream_routed": "(group_id, position) SELECT n / 100, n",
 }
-MODULES = {"queues", "concurrency", "uniqueness", "idempotency", "tasks"}
+MODULES = {"queues", "concurrency", "uniqueness", "idempotency", "tasks", "batches", "streams"}
 
-# Run by the dispatcher, whose connection has no pins, or asking for one row of many.
-OTHERS = {"concurrency.FREE_SEEN", "concurrency.UNOWNED", "uniqueness.UNOWNED", "tasks.ANY_WAITING"}
+# What is read from its beginning on purpose, by the name it has in the statement.
+WALKED = {
+    # as far as the first row
+    "queues.FIND_LEVELS": {"pgbus_messages"},
+    "queues.FIND_DELAYED_QUEUES": {"pgbus_delayed"},
+    "concurrency.FIND_DUE_QUEUES": {"pgbus_blocked_executions"},
+    "tasks.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_delayed"},
+    # by a sweep, once in a minute or in five
+    "batches.PURGE_COUNTS": {"one"},
+    "idempotency.PURGE_DESERTED": {"claim_1"},
+    "streams.PURGE_DEAD": {"exception_1"},
+    "tasks.FREE_BATCH_KEYS": {"held_1"},
+    # when a process has ended, or a person rewinds
+    "streams.LAPSE": {"lease_1"},
+    "streams.DROP_LEASES": {"lease_1"},
+    "streams.DROP_EXCEPTIONS": {"exception_1"},
+}
+OF_A_PERSON = {"concurrency.MAKE_DUE_NOW", "streams.REDRIVE"}  # no worker runs them
 
 STATEMENTS = {
     f"{component}.{statement}": found
@@ -45,21 +71,46 @@ STATEMENTS = {
     if (match := re.fullmatch(r"django_pgbus\.(\w+)\.sql\.(\w+)", name))
     and (component := match[1]) in MODULES
     and (statement := match[2])
+    and "pgbus_" in found.sql
 }
 
 
-@pytest.fixture(scope="module")
-def planner(django_db_setup, django_db_blocker):
-    """A session that sees copies of the tables with many rows, and is pinned as a worker's own are."""
+class State(NamedTuple):
+    """The rows that a table had, those of them that were left for the last vacuum to count, and those that came since."""
+
+    had: int
+    counted: int
+    came: int = 0
+
+
+STATES = {
+    "full": State(10_000, 10_000),
+    "of one row": State(1, 1),
+    "drained": State(1000, 0),
+    "nearly drained": State(1000, 5),
+    "drained, then a burst": State(1000, 0, 5000),
+    "nearly drained, then a burst": State(1000, 1, 5000),
+}
+
+
+@pytest.fixture(scope="module", params=STATES)
+def planner(request, django_db_setup, django_db_blocker):
+    """A session that sees copies of the tables in one of the states."""
+    had, counted, came = STATES[request.param]
     with django_db_blocker.unblock(), sessions() as planner:
         planner.sql("DROP SCHEMA IF EXISTS pgbus_whole CASCADE")
         planner.sql("CREATE SCHEMA pgbus_whole")
         planner.sql("SET search_path = pgbus_whole, public")
+        planner.sql("CREATE TABLE pgbus_stream_0 (position bigint PRIMARY KEY, appended_at timestamptz, payload json)")
+        planner.sql("CREATE SEQUENCE pgbus_stream_0_position")
         for table, rows in FILL.items():
-            planner.sql(f"CREATE TABLE {table} (LIKE public.{table} INCLUDING ALL)")
-            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series(1, {ROWS}) AS n")
-        planner.sql(f"ANALYZE {', '.join(FILL)}")
-        planner.do(PIN_PLANS.tuples)
+            planner.sql(f"CREATE TABLE {table} (LIKE public.{table} INCLUDING ALL) WITH (autovacuum_enabled = false)")
+            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series(1, {had}) AS n")
+            planner.sql(f"DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM {table} OFFSET {counted}))")
+            planner.sql(f"VACUUM (ANALYZE, TRUNCATE false) {table}")  # A table in use cannot be cut short.
+            planner.sql(f"INSERT INTO {table} {rows} FROM generate_series({had} + 1, {had + came}) AS n")
+        planner.sql("SET jit = off")
+        planner.sql("SET plan_cache_mode = force_generic_plan")
         try:
             yield planner
         finally:
@@ -67,10 +118,11 @@ def planner(django_db_setup, django_db_blocker):
             planner.sql("RESET ALL")
 
 
-def read_whole(sql):
-    """Return what reads a table of many rows from end to end, with nothing above that ends it early."""
+def read_whole(sql, pins=PIN_PLANS):
+    """Return the names, in a statement, of the tables that it reads without knowing where in an index to begin."""
     number = len(set(re.findall(r"%\((\w+)\)s", sql)))
-    with psycopg.ClientCursor(connection.connection) as cursor:
+    with psycopg.ClientCursor(connection.connection) as cursor, connection.connection.transaction(force_rollback=True):
+        pins.tuples()
         cursor.execute(f"PREPARE planned AS {numbered(sql)}")
         try:  # The plan is a generic one: no value counts.
             given = f"({', '.join(['NULL'] * number)})" if number else ""
@@ -79,39 +131,56 @@ def read_whole(sql):
         finally:
             cursor.execute("DEALLOCATE planned")
     (top,) = json.loads(found) if isinstance(found, str) else found
-    return [
-        f"{plan['Node Type']} on {plan['Relation Name']}"
-        for plan, above in whole(top["Plan"], ())
+    return {
+        plan["Alias"]
+        for plan in nodes(top["Plan"])
         if plan["Node Type"] in {"Seq Scan", "Index Scan", "Index Only Scan"}
         and plan["Relation Name"] in FILL
-        and "Index Cond" not in plan
-        and "Limit" not in above
-    ]
+        and not is_search(plan)
+    }
 
 
-def whole(plan, above):
-    yield plan, above
+def is_search(scan):
+    """Return whether a scan compares the first column of its index with something."""
+    if "Index Cond" not in scan:
+        return False
+    ((first,),) = execute("SELECT pg_get_indexdef(%s::regclass, 1, true)", [scan["Index Name"]])
+    return bool(re.search(rf"\({first}\b(?! IS NOT NULL)", scan["Index Cond"]))
+
+
+def nodes(plan):
+    yield plan
     for child in plan.get("Plans", ()):
-        yield from whole(child, (*above, plan["Node Type"]))
+        yield from nodes(child)
 
 
 @pytest.mark.proves("every-statement-finds-its-rows-by-an-index")
-@pytest.mark.parametrize("name", sorted(STATEMENTS.keys() - OTHERS))
-def test_it_finds_its_rows_by_an_index(planner, name):
-    assert planner.do(read_whole, STATEMENTS[name].sql) == []
+@pytest.mark.parametrize("pins", [PIN_PLANS, BY_INDEX], ids=["at work", "sweeping"])
+def test_it_finds_its_rows_by_an_index(planner, pins):
+    found = {name: planner.do(read_whole, one.sql, pins) - WALKED.get(name, set()) for name, one in STATEMENTS.items()}
+    assert {name: tables for name, tables in found.items() if tables and name not in OF_A_PERSON} == {}
 
 
+@pytest.mark.parametrize("planner", ["full"], indirect=True)
 def test_an_order_that_an_index_has_would_make_it_read_everything(planner):
-    """What these tests are for: as it is written at first."""
     sql = """
         SELECT message.id FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[]) AS held (id) ON held.id = message.id
         ORDER BY message.id
     """
-    assert planner.do(read_whole, sql) == ["Index Only Scan on pgbus_messages"]
+    assert planner.do(read_whole, sql) == {"message"}
     wanted = "WHERE message.id = ANY (%(ids)s::bigint[]) ORDER"
-    assert planner.do(read_whole, sql.replace("ORDER", wanted)) == []
+    assert planner.do(read_whole, sql.replace("ORDER", wanted)) == set()
+
+
+@pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
+def test_a_plain_join_would_make_it_read_everything(planner):
+    sql = (
+        "DELETE FROM pgbus_messages AS message USING unnest(%(ids)s::bigint[]) AS done (id) WHERE message.id = done.id"
+    )
+    assert planner.do(read_whole, sql) == {"message"}
+    assert planner.do(read_whole, sql.replace("done.id", "ANY (ARRAY[done.id])")) == set()
 
 
 def test_what_is_left_out_exists():
-    assert STATEMENTS.keys() >= OTHERS
+    assert STATEMENTS.keys() >= WALKED.keys() | OF_A_PERSON

@@ -112,7 +112,7 @@ EVENTS: Final = (
         name="beat-arms-what-is-completed",
         guard="A beat stamps claims that are completed, as if they ran.",
         rule="5.5",
-        edits=(Edit("idempotency.sql.STAMP", "        WHERE claim.completed_at IS NULL\n", ""),),
+        edits=(Edit("idempotency.sql.STAMP", "          AND claim.completed_at IS NULL\n", ""),),
         tests=("tests/races/test_event_claims.py::test_a_beat_never_arms_a_completed_claim_again[holds]",),
     ),
 )

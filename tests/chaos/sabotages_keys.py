@@ -140,10 +140,12 @@ KEYS: Final = (
         edits=(
             Edit(
                 "uniqueness.sql.REAP",
-                "      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id)\n"
-                "      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = held.message_id)\n"
+                "      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message"
+                " WHERE message.id = held.message_id OFFSET 0)\n"
+                "      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed"
+                " WHERE delayed.id = held.message_id OFFSET 0)\n"
                 "      AND NOT EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked"
-                " WHERE blocked.id = held.message_id)\n",
+                " WHERE blocked.id = held.message_id OFFSET 0)\n",
                 "",
             ),
         ),

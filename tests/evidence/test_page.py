@@ -91,7 +91,7 @@ def test_what_is_negated_is_quoted_with_its_negation(fragment: str, quote: str) 
 def test_an_edit_inside_a_negation_is_quoted_with_it() -> None:
     told = quoting.edited(Edit("uniqueness.sql.TAKE_AWAY", "AND message.leased_until IS NOT NULL", "AND false"))
     assert told.startswith("`NOT EXISTS (")
-    assert told.endswith("AND false )`")
+    assert told.endswith("AND false OFFSET 0 )`")
 
 
 def test_waits_are_told_with_locks() -> None:

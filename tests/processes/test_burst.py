@@ -5,10 +5,11 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from django.db import transaction
 
 from django_pgbus import enqueue_many
 from tests.processes import tasks
-from tests.processes.harness import count, runs, until
+from tests.processes.harness import count, execute, runs, until
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -22,6 +23,31 @@ def test_a_burst_runs_what_there_is_and_leaves_with_0(runworker):
     assert (runs("note"), runs("async"), runs("later")) == (300, 20, 0)
     assert count("pgbus_archive") == 320
     assert count("pgbus_delayed") == 1
+
+
+def read_and_deleted():
+    """Return the rows of the line so far; a session tells of both together, a while after."""
+    (counts,) = execute(
+        "SELECT seq_tup_read + idx_tup_fetch, n_tup_del FROM pg_stat_user_tables WHERE relid = 'pgbus_messages'::regclass"
+    )
+    return counts
+
+
+def test_a_burst_into_a_line_that_was_vacuumed_empty_is_not_read_again_for_each_batch(runworker):
+    jobs = 10_000
+    execute("ALTER TABLE pgbus_messages SET (autovacuum_enabled = false)")
+    try:
+        with transaction.atomic():
+            enqueue_many(tasks.nothing, [((0,), {})] * 1000)
+            transaction.set_rollback(True)
+        execute("VACUUM (ANALYZE, TRUNCATE false) pgbus_messages")
+        enqueue_many(tasks.nothing, [((0,), {})] * jobs)
+        read, deleted = read_and_deleted()
+        assert runworker("--burst").wait() == 0
+        until(lambda: read_and_deleted()[1] >= deleted + jobs)
+    finally:
+        execute("ALTER TABLE pgbus_messages RESET (autovacuum_enabled)")
+    assert (read_and_deleted()[0] - read) / jobs < 10
 
 
 def test_a_burst_with_nothing_to_do_leaves_with_0(runworker):
