@@ -7,7 +7,7 @@ An hour of a steady mix of jobs, and whether anything grows.
 A PostgreSQL of its own, durable and otherwise as it comes; two `runworker`; a process that sends at a
 steady rate, each action at its own instant. Every ten seconds everything is measured that could grow. FOLDER gets the
 samples and the plots; --record writes them into the documentation. The exit code is 1 if a job was lost or ran without a
-cause, or a series grows.
+cause, a series grows for no known reason, or jobs wait longer afterwards than in a new installation beside it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ import psycopg  # noqa: E402
 
 from django_pgbus.embedded import EmbeddedPostgres  # noqa: E402
 from tests.benchmarks import machine  # noqa: E402
-from tests.chaos import soak_processes  # noqa: E402
+from tests.chaos import soak_control, soak_processes  # noqa: E402
 from tests.chaos.soak_books import Books  # noqa: E402
 from tests.chaos.soak_report import Report, read, shape  # noqa: E402
 from tests.chaos.soak_samples import TOP, Observer  # noqa: E402
@@ -154,28 +154,64 @@ class Soak:
 
     def run(self) -> None:
         """Start everything, sample until it is over, and close the books."""
-        self._prepare()
-        self._supervisors = [self._start_worker(number) for number in range(WORKERS)]
-        self._wait_for_workers()
-        began = time.time()
-        self._began, self._taken, self._shaped = began, int(began // 60) - 1, began
-        producers = self._start(
-            "producers",
-            "-m",
-            "tests.chaos.soak_producers",
-            self._sent,
-            self.plan.rate,
-            self.plan.seconds,
-            self.plan.seed,
-        )
-        self._producers = producers
+        self.start()
+        self._began = self._shaped = began = self.send(self.plan.rate, self.plan.seconds)
         number = 1
-        while producers.poll() is None:
+        while self.is_sending:
             self._sample(soak_processes.yardstick_until(began + number * EVERY))
             self._save()
             number += 1
         self._settle()
-        self._close_books(producers.returncode)
+        self._shape_waits(time.time() + EVERY)
+        code = self._producers.returncode
+        if not self.books.left:  # The numbers of jobs begin anew.
+            self._run_beside_a_new_one()
+        self._close_books(code or self._producers.returncode)
+
+    def start(self) -> None:
+        """Make the tables, and have the workers ready."""
+        self._prepare()
+        self._supervisors = [self._start_worker(number) for number in range(WORKERS)]
+        self._wait_for_workers()
+
+    def send(self, rate: float, seconds: float) -> float:
+        """Start who sends, and return when."""
+        began = time.time()
+        self._taken = int(began // 60) - 1
+        self._producers = self._start(
+            "producers", "-m", "tests.chaos.soak_producers", self._sent, rate, seconds, self.plan.seed
+        )
+        return began
+
+    @property
+    def is_sending(self) -> bool:
+        """Return whether who sends has not ended."""
+        return self._producers.poll() is None
+
+    def _run_beside_a_new_one(self) -> None:
+        seconds = self.plan.seconds * soak_control.LENGTH
+        rate = self.plan.rate * soak_control.RATE
+        (self.out / "control").mkdir(exist_ok=True)
+        with running(self.plan, self.out / "control") as new:
+            new.start()
+            self.send(rate, seconds)
+            time.sleep(0.5)  # At the very same instants, the one would always find the other in its way.
+            began = new.send(rate, seconds)
+            while self.is_sending or new.is_sending:
+                time.sleep(1.0)
+                self.enter()
+                new.enter()
+            since, until = began + seconds * soak_control.WARM_UP, began + seconds
+            blocks = [one.blocks_of_waits(since, until) for one in (self, new)]
+        self.found["control"] = {"rate": rate, "seconds": until - since, "rows": soak_control.compared(*blocks)}
+        self._settle()
+
+    def blocks_of_waits(self, since: float, until: float) -> list[soak_control.Block]:
+        """Return the waits of what began between two moments, in blocks of equal length; once nobody sends."""
+        self._enter_all()
+        self.books.waits_until(since)
+        length = (until - since) / soak_control.BLOCKS
+        return [self.books.waits_until(since + (nth + 1) * length) for nth in range(soak_control.BLOCKS)]
 
     def _prepare(self) -> None:
         subprocess.run(
@@ -215,7 +251,7 @@ class Soak:
         }
 
     def _start(self, role: str, *arguments: Any) -> subprocess.Popen[bytes]:
-        with (self.out / f"{role.replace(' ', '-')}.log").open("wb") as log:
+        with (self.out / f"{role.replace(' ', '-')}.log").open("ab") as log:
             process = subprocess.Popen(
                 [sys.executable, *map(str, arguments)],
                 env=self._environment(role),
@@ -242,7 +278,8 @@ class Soak:
 
     def _sample(self, yardstick: float) -> None:
         now = time.time()
-        self._enter()
+        self.enter()
+        self._shape_waits((self._taken + 1) * 60.0)
         processes = {name: found for name, pid in self._processes() if (found := soak_processes.look(pid)) is not None}
         self.found["samples"].append(
             {
@@ -265,7 +302,7 @@ class Soak:
         yield "producers", self._producers.pid
         yield "observer", os.getpid()
 
-    def _enter(self) -> None:
+    def enter(self) -> None:
         """Enter what was sent since the last time, then what ran in minutes that are over."""
         with self._sent.open("rb") as file:
             file.seek(self._read)
@@ -274,12 +311,13 @@ class Soak:
         self._read += len(raw)
         self.books.enter(Sent.unpacked(raw))
         while time.time() > (self._taken + 2) * 60 + LATE:
-            self._take(self._taken + 1)
+            self._taken += 1
+            self.books.settle(self.observer.take(self._taken % PARTS))
 
-    def _take(self, minute: int) -> None:
-        self.books.settle(self.observer.take(minute % PARTS))
-        self._taken = minute
-        self._shape_waits((minute + 1) * 60.0)
+    def _enter_all(self) -> None:
+        self.enter()
+        for part in range(PARTS):
+            self.books.settle(self.observer.take(part))
 
     def _shape_waits(self, until: float) -> None:
         """Make what was waited up to a moment a row for each interval."""
@@ -302,14 +340,11 @@ class Soak:
         """Wait until everything has run, and nothing is left."""
         deadline = time.monotonic() + self.plan.longest_delay + PATIENCE
         while True:
-            self._enter()
-            for part in range(PARTS):
-                self.books.settle(self.observer.take(part))
+            self._enter_all()
             self.found["left"] = self.observer.left()
             if not (self.books.left or any(self.found["left"].values())) or time.monotonic() > deadline:
                 break
             time.sleep(1.0)
-        self._shape_waits(time.time() + EVERY)
 
     def _close_books(self, code: int) -> None:
         for supervisor in self._supervisors:

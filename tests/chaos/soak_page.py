@@ -6,6 +6,8 @@ import fnmatch
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
+from tests.chaos.soak_series import WAIT_NAMES
+
 FIGURES: Final = {
     "waits": "Milliseconds on a logarithmic scale; of the jobs of ten seconds, half, 95 and 99 of a hundred waited less.",
     "memory": "Resident memory of each process; of PostgreSQL what its processes do not share, all sessions together.",
@@ -52,11 +54,30 @@ def page(summary: dict[str, Any]) -> str:
         "## What is flat",
         _conclusion(summary),
         _table(summary["series"]),
+        *control(summary),
         "## Over the time",
         *(f"![{text}](soak/{name}.svg)\n\n{text}" for name, text in FIGURES.items()),
         "Shaded: the first quarter of the run, the warm-up, which is not judged.",
     ]
     return "\n\n".join(parts) + "\n"
+
+
+def control(summary: dict[str, Any]) -> list[str]:
+    """Return the paragraphs about the waits beside a new installation; none if the run did not get that far."""
+    if not (found := summary.get("control")):
+        return []
+    lines = ["| | Used | New | Longer by | 95 % interval |", "| --- | ---: | ---: | ---: | ---: |"]
+    lines += [
+        f"| {WAIT_NAMES[row['name']]}, p{row['percentile']} | {row['used'] * 1000:.2f} ms | {row['new'] * 1000:.2f} ms "
+        f"| {row['percent']:+.1f} % | {row['low']:+.1f} to {row['high']:+.1f} |"
+        for row in found["rows"]
+    ]
+    return [
+        "## Beside a new installation",
+        f"The same jobs for both, {found['rate']:g} a second each, measured for {found['seconds']:.0f} s. "
+        "Those of the used one are among the jobs counted above.",
+        "\n".join(lines),
+    ]
 
 
 def _settings(summary: dict[str, Any]) -> str:

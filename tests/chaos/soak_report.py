@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.benchmarks.figures import percentile
-from tests.chaos.soak_page import page
+from tests.chaos.soak_page import EXPLAINED, control, page
 from tests.chaos.soak_series import Series, all_of, thinned
-from tests.chaos.soak_verdict import WARM_UP, Verdict, Word, correlated, judged
+from tests.chaos.soak_verdict import TOLERANCE, WARM_UP, Verdict, Word, correlated, judged
 from tests.chaos.soak_workload import KINDS
 
 DOCS: Final = Path(__file__).parents[2] / "docs" / "operations"
@@ -87,8 +87,10 @@ class Report:
 
     @property
     def is_good(self) -> bool:
-        """Return whether nothing was lost or doubled, and nothing grows."""
-        return not self.faults and not self.those(Word.GROWING)
+        """Return whether nothing was lost or doubled, nothing grows but what must, and no wait has become longer."""
+        growing = {f"{series.group}: {series.name}" for series, _ in self.those(Word.GROWING)}
+        slower = any(row["low"] > TOLERANCE for row in self.found.get("control", {}).get("rows", ()))
+        return not (self.faults or growing - EXPLAINED.keys() or slower)
 
     def summary(self) -> dict[str, Any]:
         """Return all that is known but the samples, as plain values."""
@@ -114,6 +116,7 @@ class Report:
                 f"{series.group + ': ' + series.name:60.60} {verdict.level:10.2f} {verdict.change:+10.2f} {series.unit:7}"
                 f" {percent:>8}   {verdict.word if series.judged else '-'}"
             )
+        lines += control(self.found)
         lines += [f"FAULT {fault}" for fault in self.faults] or ["Nothing lost, nothing doubled, nothing left."]
         if "books" in self.found:
             lines.append(json.dumps(self.found["books"]))

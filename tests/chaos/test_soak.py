@@ -14,6 +14,7 @@ import pytest
 
 from tests.chaos import soak, soak_report
 from tests.chaos.soak_books import PARTS, Books
+from tests.chaos.soak_control import BLOCKS, compared
 from tests.chaos.soak_page import page
 from tests.chaos.soak_report import DOCS, Report, read, shape
 from tests.chaos.soak_samples import of_log
@@ -363,3 +364,17 @@ def test_a_short_soak(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     names = {(one["group"], one["name"]) for one in found["series"]}
     assert {("memory", "worker 2.1"), ("sizes", "pgbus_archive"), ("connections", "all")} <= names
     assert (tmp_path / "soak.json.gz").exists()
+    assert found["control"]["rate"] == 10
+
+
+@pytest.mark.parametrize("percent", [0, 10])
+def test_the_control_tells_what_has_become_slower_on_a_machine_that_wavers(percent: int) -> None:
+    chance = random.Random(1)
+    speeds = [chance.uniform(1, 2) for _ in range(BLOCKS)]
+    used, new = (
+        [{"start": [factor * speed * chance.uniform(1, 2) for _ in range(100)]} for speed in speeds]
+        for factor in (1 + percent / 100, 1)
+    )
+    rows = compared(used, new)
+    assert [row["percentile"] for row in rows] == [50, 95, 99]
+    assert all(percent - 5 < row["low"] < row["percent"] < row["high"] < percent + 5 for row in rows)
