@@ -83,10 +83,9 @@ LOCK_FREE = Statement(
 SET_CAPACITY = Statement(
     sql="""
     UPDATE pgbus_semaphores AS semaphore
-    SET capacity = wanted.capacity
-    FROM unnest(%(keys)s::text[], %(capacities)s::int[]) AS wanted (key, capacity)
-    WHERE semaphore.key = ANY (ARRAY[wanted.key])
-      AND semaphore.capacity <> wanted.capacity
+    SET capacity = (%(capacities)s::int[])[array_position(%(keys)s::text[], semaphore.key)]
+    WHERE semaphore.key = ANY (%(keys)s::text[])
+      AND semaphore.capacity <> (%(capacities)s::int[])[array_position(%(keys)s::text[], semaphore.key)]
     """,
     locks=("semaphores",),
     again=("semaphores",),
@@ -219,30 +218,24 @@ CANDIDATES = Statement(
 # its limit is no longer declared.
 PROMOTE = Statement(
     sql="""
-    WITH chosen AS (
-        SELECT one.id, one.ordinal, one.duration, one.constraints, one.nth
-        FROM unnest(%(ids)s::bigint[], %(ordinals)s::int[], %(durations)s::float8[], %(constraints)s::text[])
-             WITH ORDINALITY AS one (id, ordinal, duration, constraints, nth)
-    ), gone AS (
+    WITH gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
-        USING chosen
-        WHERE blocked.id = ANY (ARRAY[chosen.id])
+        WHERE blocked.id = ANY (%(ids)s::bigint[])
         RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
                   blocked.delivery, blocked.attempts, blocked.errors, blocked.batch_id,
                   blocked.event_id, blocked.topic, blocked.enqueued_at, blocked.suspect, blocked.key,
-                  coalesce(chosen.constraints::json, blocked.constraints) AS constraints,
-                  chosen.ordinal, chosen.duration, chosen.nth
+                  blocked.constraints, array_position(%(ids)s::bigint[], blocked.id) AS nth
     ), slot AS (
         INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
-        SELECT id, key, ordinal, duration
+        SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth]
         FROM gone
-        WHERE ordinal IS NOT NULL
+        WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
         ON CONFLICT DO NOTHING -- only under a stricter isolation than ours: PostgreSQL's 40001
     )
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
                                 batch_id, event_id, topic, enqueued_at, suspect)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at, suspect
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors,
+           coalesce((%(constraints)s::text[])[nth]::json, constraints), batch_id, event_id, topic, enqueued_at, suspect
     FROM gone
     ORDER BY nth
     RETURNING id, queue, priority, suspect, position
@@ -323,8 +316,7 @@ MAKE_DUE = Statement(
     UPDATE pgbus_blocked_executions AS blocked
     SET due_at = NULL,
         parked_at = blocked.due_at
-    FROM due
-    WHERE blocked.id = ANY (ARRAY[due.id])
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
     RETURNING blocked.waits_for, blocked.key
     """,
     locks=("blocked_executions",),
@@ -344,8 +336,7 @@ MAKE_DUE_NOW = Statement(
     UPDATE pgbus_blocked_executions AS blocked
     SET due_at = NULL,
         parked_at = statement_timestamp()
-    FROM mine
-    WHERE blocked.id = ANY (ARRAY[mine.id])
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
     RETURNING blocked.id, blocked.waits_for, blocked.key
     """,
     locks=("blocked_executions",),
@@ -448,8 +439,7 @@ START_LEASES = Statement(
     )
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
-    FROM mine
-    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
     RETURNING slot.message_id
     """,
     locks=("semaphore_slots",),
@@ -470,8 +460,7 @@ RENEW = Statement(
     )
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
-    FROM mine
-    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
     """,
     locks=("semaphore_slots",),
 )
@@ -488,8 +477,7 @@ STOP_LEASES = Statement(
     )
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = NULL
-    FROM mine
-    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
     """,
     locks=("semaphore_slots",),
     again=("semaphore_slots",),
@@ -506,8 +494,7 @@ FREE = Statement(
         FOR UPDATE OF slot
     )
     DELETE FROM pgbus_semaphore_slots AS slot
-    USING mine
-    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
     RETURNING slot.key
     """,
     locks=("semaphore_slots",),
@@ -536,8 +523,7 @@ FREE_SEEN = Statement(
         FOR UPDATE OF slot
     )
     DELETE FROM pgbus_semaphore_slots AS slot
-    USING mine
-    WHERE slot.message_id = ANY (ARRAY[mine.message_id])
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
     RETURNING slot.message_id, slot.key
     """,
     locks=("semaphore_slots",),
@@ -660,8 +646,7 @@ DISCARD = Statement(
         FOR UPDATE OF blocked
     ), gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
-        USING mine
-        WHERE blocked.id = ANY (ARRAY[mine.id])
+        WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
                   blocked.delivery, blocked.attempts, blocked.errors, blocked.constraints, blocked.batch_id,
                   blocked.event_id, blocked.topic, blocked.enqueued_at

@@ -49,8 +49,9 @@ LOOK = Statement(
           AND one.handler = wanted.handler
         OFFSET 0
     ) AS claim
-    LEFT JOIN pgbus_messages AS holder ON holder.id = ANY (ARRAY[claim.message_id])
-                                      AND holder.delivery = claim.delivery
+    LEFT JOIN LATERAL (
+        SELECT one.delivery, one.leased_until FROM pgbus_messages AS one WHERE one.id = claim.message_id OFFSET 0
+    ) AS holder ON holder.delivery = claim.delivery
     """
 )
 
@@ -193,8 +194,7 @@ SUM_COUNTS = Statement(
         FOR UPDATE OF counted SKIP LOCKED
     ), gone AS (
         DELETE FROM pgbus_event_counts AS counted
-        USING mine
-        WHERE counted.id = ANY (ARRAY[mine.id])
+        WHERE counted.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING counted.status, counted.reason, counted.name, counted.amount, counted.last_at
     ), summed AS (
         INSERT INTO pgbus_event_counts (status, reason, name, amount, last_at)

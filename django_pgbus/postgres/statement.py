@@ -28,8 +28,9 @@ class Statement:
     Runs on the connection this thread holds for the pgbus alias, hence in the caller's transaction.
     Every parameter is cast in the text, so that server-side binding finds its type; write % as %%.
 
-    `id = ANY (ARRAY[other.id])` means `id = other.id`, and `OFFSET 0` means nothing. Both leave the planner no way but to
-    look each row up: it would read all of a table that was empty at its last vacuum (docs/architecture/plans.md).
+    `id = ANY (ARRAY[other.id])` means `id = other.id`, and `OFFSET 0` means nothing. Both keep the planner from reading
+    all of a table that was empty at its last vacuum. The first is for a worker's own connections, or for one row: see
+    docs/architecture/plans.md.
     """
 
     sql: str

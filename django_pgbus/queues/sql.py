@@ -115,8 +115,7 @@ RUN_NOW = Statement(
         FOR UPDATE OF delayed
     ), gone AS (
         DELETE FROM pgbus_delayed AS delayed
-        USING mine
-        WHERE delayed.id = ANY (ARRAY[mine.id])
+        WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
                   delayed.delivery, delayed.attempts, delayed.errors,
                   delayed.constraints, delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
@@ -692,8 +691,7 @@ SETTLE_MARKED = Statement(
         FOR UPDATE OF message SKIP LOCKED
     ), gone AS (
         DELETE FROM pgbus_messages AS message
-        USING mine
-        WHERE message.id = ANY (ARRAY[mine.id])
+        WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.attempts, message.errors,
                   message.constraints, message.batch_id, message.event_id, message.topic, message.enqueued_at,
@@ -724,8 +722,7 @@ DISCARD_READY = Statement(
         FOR UPDATE OF message
     ), gone AS (
         DELETE FROM pgbus_messages AS message
-        USING mine
-        WHERE message.id = ANY (ARRAY[mine.id])
+        WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.attempts, message.errors, message.constraints, message.batch_id,
                   message.event_id, message.topic, message.enqueued_at
@@ -750,8 +747,7 @@ DISCARD_DELAYED = Statement(
         FOR UPDATE OF delayed
     ), gone AS (
         DELETE FROM pgbus_delayed AS delayed
-        USING mine
-        WHERE delayed.id = ANY (ARRAY[mine.id])
+        WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
                   delayed.delivery, delayed.attempts, delayed.errors, delayed.constraints, delayed.batch_id,
                   delayed.event_id, delayed.topic, delayed.enqueued_at
@@ -778,8 +774,7 @@ MARK_DISCARD = Statement(
     )
     UPDATE pgbus_messages AS message
     SET discard_requested = true
-    FROM mine
-    WHERE message.id = ANY (ARRAY[mine.id])
+    WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
     RETURNING message.id
     """,
     locks=("messages",),
@@ -821,8 +816,7 @@ REDRIVE = Statement(
         FOR UPDATE OF letter
     ), gone AS (
         DELETE FROM pgbus_dead_letters AS letter
-        USING mine
-        WHERE letter.id = ANY (ARRAY[mine.id])
+        WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
                   letter.delivery, letter.errors, letter.constraints, letter.event_id, letter.topic, letter.enqueued_at
     )
@@ -870,8 +864,7 @@ DISCARD_DEAD = Statement(
         FOR UPDATE OF letter
     ), gone AS (
         DELETE FROM pgbus_dead_letters AS letter
-        USING mine
-        WHERE letter.id = ANY (ARRAY[mine.id])
+        WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
         RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
                   letter.delivery, letter.attempts, letter.errors,
                   letter.constraints, letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at, letter.worker,

@@ -217,8 +217,7 @@ BEGIN_AGAIN = Statement(
     )
     UPDATE pgbus_stream_leases AS lease
     SET reclaims = lease.reclaims + 1
-    FROM mine
-    WHERE lease.id = ANY (ARRAY[mine.id])
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM mine))
     RETURNING lease.id, lease.low, lease.high, lease.reclaims
     """,
     locks=("stream_leases",),
@@ -241,8 +240,7 @@ RECLAIM = Statement(
         until = statement_timestamp() + %(lease)s::interval,
         claimed_at = statement_timestamp(),
         reclaims = lease.reclaims + 1
-    FROM lapsed
-    WHERE lease.id = ANY (ARRAY[lapsed.id])
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM lapsed))
     RETURNING lease.id, lease.low, lease.high, lease.reclaims
     """,
     locks=("stream_leases",),
@@ -259,8 +257,7 @@ RENEW = Statement(
     )
     UPDATE pgbus_stream_leases AS lease
     SET until = statement_timestamp() + %(lease)s::interval
-    FROM mine
-    WHERE lease.id = ANY (ARRAY[mine.id])
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM mine))
     """,
     locks=("stream_leases",),
 )
@@ -276,8 +273,7 @@ RENEW_EXCEPTIONS = Statement(
     )
     UPDATE pgbus_stream_exceptions AS exception
     SET until = statement_timestamp() + %(lease)s::interval
-    FROM mine
-    WHERE exception.id = ANY (ARRAY[mine.id])
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM mine))
     """,
     locks=("stream_exceptions",),
 )
@@ -381,8 +377,7 @@ LAPSE = Statement(
     UPDATE pgbus_stream_leases AS lease
     SET until = statement_timestamp() - interval '1 second',
         reclaims = greatest(lease.reclaims - %(stopped)s::boolean::int, -1)
-    FROM held
-    WHERE lease.id = ANY (ARRAY[held.id])
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM held))
     """,
     locks=("stream_leases",),
 )
@@ -427,7 +422,8 @@ BLOCKED_KEYS = Statement(
 
 # --- entries on their own ----------------------------------------------------------------------------------
 
-# The first of its key only, and only if no open range below has its key.
+# The first of its key only, and only if no open range below has its key. `earlier` is asked for in a way that only
+# the index of the keys serves: by another, all exceptions of the group would be read for each.
 CLAIM_EXCEPTIONS = Statement(
     sql="""
     WITH due AS MATERIALIZED (
@@ -443,9 +439,11 @@ CLAIM_EXCEPTIONS = Statement(
               OR NOT EXISTS (
                      SELECT FROM pgbus_stream_exceptions AS earlier
                      WHERE earlier.group_id = exception.group_id
-                       AND earlier.key = exception.key
+                       AND earlier.key BETWEEN exception.key AND exception.key
                        AND earlier.position < exception.position
-                       AND earlier.status IN ('ready', 'running')
+                       AND earlier.status || '' IN ('ready', 'running')
+                     ORDER BY earlier.key, earlier.position
+                     OFFSET 0
                  )
                  AND NOT EXISTS (
                      SELECT FROM pgbus_stream_keys AS held
@@ -463,8 +461,7 @@ CLAIM_EXCEPTIONS = Statement(
     SET status = 'running',
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
-    FROM due
-    WHERE exception.id = ANY (ARRAY[due.id])
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
     RETURNING exception.id, exception.position, exception.attempts, exception.key
     """,
     locks=("stream_exceptions",),
@@ -542,8 +539,7 @@ REDRIVE = Statement(
     SET status = 'ready',
         attempts = 0,
         due_at = statement_timestamp()
-    FROM dead
-    WHERE exception.id = ANY (ARRAY[dead.id])
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM dead))
     RETURNING exception.group_id
     """,
     locks=("stream_exceptions",),
@@ -560,8 +556,7 @@ DISCARD = Statement(
         FOR UPDATE SKIP LOCKED
     )
     DELETE FROM pgbus_stream_exceptions AS exception
-    USING chosen
-    WHERE exception.id = ANY (ARRAY[chosen.id])
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM chosen))
     RETURNING exception.group_id
     """,
     locks=("stream_exceptions",),
@@ -578,8 +573,7 @@ PURGE_DEAD = Statement(
         FOR UPDATE SKIP LOCKED
     )
     DELETE FROM pgbus_stream_exceptions AS exception
-    USING old
-    WHERE exception.id = ANY (ARRAY[old.id])
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM old))
     """,
     locks=("stream_exceptions",),
 )
@@ -690,8 +684,7 @@ DROP_EXCEPTIONS = Statement(
         FOR UPDATE
     )
     DELETE FROM pgbus_stream_exceptions AS exception
-    USING above
-    WHERE exception.id = ANY (ARRAY[above.id])
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM above))
     """,
     locks=("stream_exceptions",),
 )

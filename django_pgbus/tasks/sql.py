@@ -157,8 +157,7 @@ FREE_BATCH_KEYS = Statement(
         FOR UPDATE OF held SKIP LOCKED
     )
     DELETE FROM pgbus_uniqueness_keys AS held
-    USING mine
-    WHERE held.key = ANY (ARRAY[mine.key])
+    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),

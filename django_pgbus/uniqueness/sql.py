@@ -63,8 +63,7 @@ FREE = Statement(
         FOR UPDATE OF held
     )
     DELETE FROM pgbus_uniqueness_keys AS held
-    USING mine
-    WHERE held.key = ANY (ARRAY[mine.key])
+    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),
@@ -76,7 +75,7 @@ RESERVE = Statement(
     INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
     SELECT wanted.key, message.id, 'while_executing', message.queue
     FROM unnest(%(keys)s::text[], %(ids)s::bigint[]) AS wanted (key, id)
-    JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[wanted.id])
+    CROSS JOIN LATERAL (SELECT one.id, one.queue FROM pgbus_messages AS one WHERE one.id = wanted.id OFFSET 0) AS message
     ORDER BY wanted.key
     ON CONFLICT (key) DO NOTHING
     """
@@ -141,8 +140,7 @@ TAKE_AWAY = Statement(
         FOR UPDATE OF held SKIP LOCKED
     )
     DELETE FROM pgbus_uniqueness_keys AS held
-    USING mine
-    WHERE held.key = ANY (ARRAY[mine.key])
+    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
     RETURNING held.key
     """,
     locks=("uniqueness_keys",),

@@ -182,5 +182,33 @@ def test_a_plain_join_would_make_it_read_everything(planner):
     assert planner.do(read_whole, sql.replace("done.id", "ANY (ARRAY[done.id])")) == set()
 
 
+def passed_over(sql, params, before="SELECT"):
+    """Return how many rows, or pairs of them, a statement looks at in vain; nothing that it does is kept."""
+    with psycopg.ClientCursor(connection.connection) as cursor, connection.connection.transaction(force_rollback=True):
+        cursor.execute(before)
+        found = cursor.execute(f"EXPLAIN (ANALYZE, TIMING false, FORMAT JSON) {sql}", params).fetchone()[0]
+    (top,) = json.loads(found) if isinstance(found, str) else found
+    return sum(
+        plan["Actual Loops"] * (plan.get("Rows Removed by Filter", 0) + plan.get("Rows Removed by Join Filter", 0))
+        for plan in nodes(top["Plan"])
+    )
+
+
+@pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
+@pytest.mark.parametrize("name", ["concurrency.PROMOTE", "concurrency.SET_CAPACITY", "uniqueness.RESERVE"])
+def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
+    ids = list(range(2000, 2300))
+    params = {"ids": ids, "keys": [f"k{id}" for id in ids], "capacities": ids}
+    params |= dict.fromkeys(["ordinals", "durations", "constraints"], [None] * len(ids))
+    room = "DELETE FROM pgbus_messages WHERE id < 2300"
+    assert planner.do(passed_over, STATEMENTS[name].sql, params, room) <= 5000
+
+
+@pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
+def test_what_is_ahead_of_a_failed_entry_is_looked_for_among_those_of_its_key(planner):
+    params = {"group": 20, "limit": 100, "token": "0" * 32, "lease": "30 s"}
+    assert planner.do(passed_over, STATEMENTS["streams.CLAIM_EXCEPTIONS"].sql, params, PIN_PLANS.sql) <= 100
+
+
 def test_what_is_left_out_exists():
     assert STATEMENTS.keys() >= WALKED.keys() | OF_A_PERSON

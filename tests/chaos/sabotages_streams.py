@@ -180,7 +180,7 @@ STREAMS: Final = (
         ),
         chaos=Chaos(
             options=(
-                *("--minutes", "0.7", "--kinds", "streams", "--only", "stop_child,stop_worker", "--every", "1.5"),
+                *("--minutes", "2", "--kinds", "streams", "--only", "stop_child,stop_worker", "--every", "1.5"),
                 *("--totals-take", "0.3"),
             ),
             checks=("stream-doubles", "stream-effects"),

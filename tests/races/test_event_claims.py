@@ -187,7 +187,7 @@ WITHOUT_ITS_MESSAGE = without(
         "true OR EXISTS (\n               SELECT 1",
     ),
 )
-STAMPS_COMPLETED = without("idempotency.STAMP", "WHERE claim.completed_at IS NULL")
+STAMPS_COMPLETED = without("idempotency.STAMP", "AND claim.completed_at IS NULL")
 STAMPS_OTHERS = without("idempotency.STAMP", "AND claim.delivery = held.delivery")
 COMPLETES_OTHERS = without(
     "idempotency.COMPLETE",
@@ -1091,7 +1091,7 @@ def test_an_older_delivery_of_the_same_message_releases_nothing():
     assert is_held(event, new)
 
 
-@fails_if(without("idempotency.RELEASE", "WHERE claim.completed_at IS NULL"))
+@fails_if(without("idempotency.RELEASE", "AND claim.completed_at IS NULL"))
 def test_what_is_completed_is_released_by_nobody():
     event = uuid.uuid4()
     holder = picked_up(event)

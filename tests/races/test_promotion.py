@@ -314,7 +314,7 @@ def test_a_semaphore_that_is_swept_meanwhile_is_made_anew():
 @fails_if(
     without(
         "concurrency.FORGET",
-        "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key)",
+        "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)",
     )
 )
 def test_a_semaphore_that_is_used_meanwhile_stays():
@@ -327,7 +327,7 @@ def test_a_semaphore_that_is_used_meanwhile_stays():
             "UNUSED",
             changed(
                 "concurrency.UNUSED",
-                "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key)",
+                "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)",
             ),
         )
         assert Forgetter().forget() == 0

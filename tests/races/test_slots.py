@@ -127,7 +127,7 @@ def test_a_run_that_lost_its_lease_renews_no_slot():
     assert slot_lease(delivery.id) == before
 
 
-@fails_if(without("concurrency.RENEW", "AND slot.leased_until IS NOT NULL"))
+@fails_if(without("concurrency.RENEW", "AND num_nonnulls(slot.leased_until) = 1"))
 def test_a_beat_starts_no_lease_before_the_pick_up():
     """Claimed, not yet picked up: its slot has no lease yet, and a job that waits must not seem to run."""
     id = enqueue(one, "a")
@@ -402,7 +402,7 @@ def test_a_run_that_finishes_while_somebody_lets_in():
 @fails_if(
     without(
         "concurrency.REAP",
-        "AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id)",
+        "AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)",
     )
 )
 def test_the_reaper_leaves_a_slot_whose_message_came_back_meanwhile():
