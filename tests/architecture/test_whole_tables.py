@@ -65,14 +65,17 @@ WALKED = {
 }
 OF_A_PERSON = {"concurrency.MAKE_DUE_NOW", "streams.REDRIVE"}  # no worker runs them
 
-STATEMENTS = {
-    f"{component}.{statement}": found
-    for name, found in all_statements()
-    if (match := re.fullmatch(r"django_pgbus\.(\w+)\.sql\.(\w+)", name))
-    and (component := match[1]) in MODULES
-    and (statement := match[2])
-    and "pgbus_" in found.sql
-}
+
+def statements():
+    """Return them by name, as they are now: whoever takes a guard away replaces one."""
+    return {
+        f"{component}.{statement}": found
+        for name, found in all_statements()
+        if (match := re.fullmatch(r"django_pgbus\.(\w+)\.sql\.(\w+)", name))
+        and (component := match[1]) in MODULES
+        and (statement := match[2])
+        and "pgbus_" in found.sql
+    }
 
 
 class State(NamedTuple):
@@ -157,7 +160,9 @@ def nodes(plan):
 @pytest.mark.proves("every-statement-finds-its-rows-by-an-index")
 @pytest.mark.parametrize("pins", [PIN_PLANS, BY_INDEX], ids=["at work", "sweeping"])
 def test_it_finds_its_rows_by_an_index(planner, pins):
-    found = {name: planner.do(read_whole, one.sql, pins) - WALKED.get(name, set()) for name, one in STATEMENTS.items()}
+    found = {
+        name: planner.do(read_whole, one.sql, pins) - WALKED.get(name, set()) for name, one in statements().items()
+    }
     assert {name: tables for name, tables in found.items() if tables and name not in OF_A_PERSON} == {}
 
 
@@ -201,14 +206,14 @@ def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
     params = {"ids": ids, "keys": [f"k{id}" for id in ids], "capacities": ids}
     params |= dict.fromkeys(["ordinals", "durations", "constraints"], [None] * len(ids))
     room = "DELETE FROM pgbus_messages WHERE id < 2300"
-    assert planner.do(passed_over, STATEMENTS[name].sql, params, room) <= 5000
+    assert planner.do(passed_over, statements()[name].sql, params, room) <= 5000
 
 
 @pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
 def test_what_is_ahead_of_a_failed_entry_is_looked_for_among_those_of_its_key(planner):
     params = {"group": 20, "limit": 100, "token": "0" * 32, "lease": "30 s"}
-    assert planner.do(passed_over, STATEMENTS["streams.CLAIM_EXCEPTIONS"].sql, params, PIN_PLANS.sql) <= 100
+    assert planner.do(passed_over, statements()["streams.CLAIM_EXCEPTIONS"].sql, params, PIN_PLANS.sql) <= 100
 
 
 def test_what_is_left_out_exists():
-    assert STATEMENTS.keys() >= WALKED.keys() | OF_A_PERSON
+    assert statements().keys() >= WALKED.keys() | OF_A_PERSON
