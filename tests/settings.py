@@ -2,7 +2,8 @@
 The settings of the test project, and of the tools that import settings (mypy, Sphinx).
 
     DATABASE_URL                     a server to use instead of the embedded one
-    PGBUS_TEST_PGDATA                folder of the embedded server, kept; without it each run has its own, deleted after it
+    PGBUS_TEST_PGDATA                folder of the embedded server, kept; without it each run, and each of xdist's
+                                     processes, has its own, deleted after it
     PGBUS_EMBEDDED=0                 start no server: for tools that only read
     PGBUS_TEST_SUFFIX                added to the names of the test databases, so that runs can share a server
     PGBUS_TEST_UNFOLD=1              django-unfold is among the apps
@@ -25,7 +26,8 @@ import environ
 
 env = environ.Env()
 sys.path.append(str(Path(__file__).parents[1] / "example_project"))
-MEMORY_NEEDED = 4 << 30  # bytes free, of which a run uses a tenth
+MEMORY_NEEDED = 4 << 30  # bytes free, of which a server uses a tenth
+MADE_FOR = "PGBUS_TEST_PGDATA_MADE_FOR"  # "run" or a name of xdist's; not set where a person has chosen the folder
 SERVER = {
     "fsync": "off",
     "synchronous_commit": "off",
@@ -38,12 +40,22 @@ SERVER = {
 def _embedded(name: str) -> dict[str, Any]:
     from django_pgbus.embedded import EmbeddedPostgres
 
-    keep = "PGBUS_TEST_PGDATA" in os.environ
-    if not keep:  # xdist's workers and the processes that tests start inherit it, and so share the server
+    # A database each is not enough for xdist: the oldest transaction, which streams wait for, is the server's.
+    worker = os.environ.get("PYTEST_XDIST_WORKER")
+    needs_its_own = worker is not None and os.environ.get(MADE_FOR) == "run"
+    keep = "PGBUS_TEST_PGDATA" in os.environ and not needs_its_own
+    if not keep:  # the processes that tests start inherit both, and so share the server
+        os.environ[MADE_FOR] = worker or "run"
         os.environ["PGBUS_TEST_PGDATA"] = str(place_for_a_run() / f"pgbus-test-{secrets.token_hex(4)}")
     server = EmbeddedPostgres(os.environ["PGBUS_TEST_PGDATA"], keep=keep)
     server.start(**SERVER)
     return server.database(name)
+
+
+def server_is_shared() -> bool:
+    """Return whether other processes of xdist run their tests on the server of this one."""
+    worker = os.environ.get("PYTEST_XDIST_WORKER")
+    return worker is not None and (bool(os.environ.get("DATABASE_URL")) or os.environ.get(MADE_FOR) != worker)
 
 
 def place_for_a_run() -> Path:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import uuid
 from datetime import timedelta
 from html import unescape
@@ -39,6 +38,7 @@ from tests.admin.stream_rows import (
 from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.sessions import sessions
+from tests.settings import server_is_shared
 from tests.streams.following import let_others_end
 
 pytestmark = pytest.mark.django_db
@@ -223,7 +223,7 @@ def test_what_is_lowest_is_told_first() -> None:
 
 @pytest.mark.django_db(transaction=True)
 def test_a_hole_is_told_with_the_oldest_transaction() -> None:
-    if "PYTEST_XDIST_WORKER" in os.environ:
+    if server_is_shared():
         pytest.skip("the oldest transaction of this server may be that of the other test process")
     stream = a_stream(entries=2)
     a_group(stream, claimed=2)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-
 import pytest
 from django.db import connection
 
@@ -12,12 +10,11 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.line import Line
 from tests.line import COMMITTED, LEASE, claim, holding, long_up, put  # noqa: F401
 from tests.sessions import execute, sessions
+from tests.settings import server_is_shared
 
 pytestmark = [
     COMMITTED,
-    pytest.mark.skipif(
-        "PYTEST_XDIST_WORKER" in os.environ, reason="snapshots of the other test process keep old versions on the pages"
-    ),
+    pytest.mark.skipif(server_is_shared(), reason="snapshots of the other test process keep old versions on the pages"),
 ]
 
 CHANGED = {"leased_until", "delivery", "attempts", "started", "claimed_at", "worker", "discard_requested"}
