@@ -23,11 +23,20 @@ from django.core.signals import request_finished, request_started
 HERE = Path(__file__).parent
 POLICY = "default-src 'self'"
 DOCUMENTS = re.compile(r"^\w+://[^/]+/admin/")  # not what lies under /static/admin/: a policy is a document's
-FLAGS = ["--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--disable-background-networking"]
+FLAGS = [
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--no-first-run",
+    "--disable-background-networking",
+    # axe is loaded anew into each page and runs once: optimizing it and growing the heap by steps cost more than they save.
+    "--js-flags=--no-turbofan --no-maglev --min-semi-space-size=64 --single-threaded-gc",
+]
+# The shell is the same engine without tabs and toolbars, which the whole browser keeps up even when it is headless.
+PROGRAMS = ("chromium-headless-shell", "chromium", "google-chrome")
 
 
 def chromium() -> str | None:
-    return os.environ.get("CHROMIUM") or shutil.which("chromium") or shutil.which("google-chrome")
+    return os.environ.get("CHROMIUM") or next(filter(None, map(shutil.which, PROGRAMS)), None)
 
 
 @pytest.hookimpl(trylast=True)
