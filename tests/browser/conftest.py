@@ -8,7 +8,6 @@ A real Chromium, driven by Playwright; without one these tests are skipped, visi
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import time
 from collections.abc import Callable, Iterator
@@ -18,11 +17,11 @@ from threading import Lock
 from typing import Any
 
 import pytest
+from django.core.handlers.wsgi import WSGIHandler
 from django.core.signals import request_finished, request_started
 
 HERE = Path(__file__).parent
 POLICY = "default-src 'self'"
-DOCUMENTS = re.compile(r"^\w+://[^/]+/admin/")  # not what lies under /static/admin/: a policy is a document's
 FLAGS = [
     "--disable-gpu",
     "--disable-dev-shm-usage",
@@ -89,14 +88,17 @@ def complaints(page: Any) -> Iterator[list[str]]:
 
 
 @pytest.fixture
-def strict(page: Any) -> None:
+def strict(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let every page come with the strictest policy, whatever this Django can do itself."""
+    plain = WSGIHandler.get_response
 
-    def answer(route: Any) -> None:
-        response = route.fetch(max_redirects=0)
-        route.fulfill(response=response, headers={**response.headers, "content-security-policy": POLICY})
+    def get_response(self: WSGIHandler, request: Any) -> Any:
+        response = plain(self, request)
+        response["Content-Security-Policy"] = POLICY
+        return response
 
-    page.route(DOCUMENTS, answer)
+    # In the server: a route of Playwright's turns off the browser's cache, and holds up each request for a static file.
+    monkeypatch.setattr(WSGIHandler, "get_response", get_response)
 
 
 @pytest.fixture
