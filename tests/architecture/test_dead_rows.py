@@ -1,4 +1,4 @@
-"""Under a held snapshot nothing that was done can be vacuumed away, and a claim does not walk over it."""
+"""A claim walks neither over what was done, which a held snapshot keeps from the vacuum, nor over the backlog."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def pages_read(floor: int) -> int:
         cursor.execute(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {sql.CLAIM.sql}", given)
         found = cursor.fetchone()[0]
     (top,) = json.loads(found) if isinstance(found, str) else found
-    return int(top["Plan"]["Shared Hit Blocks"] + top["Plan"]["Shared Read Blocks"])
+    return sum(top["Plan"][f"{whose} {how} Blocks"] for whose in ("Shared", "Local") for how in ("Hit", "Read"))
 
 
 @pytest.mark.proves("dead-rows-are-not-walked-over")
@@ -53,3 +53,20 @@ def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
         reader.commit()
     assert above < 30
     assert from_zero > 3 * above, "or there is nothing to walk over, and this shows nothing"
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+@pytest.mark.proves("a-claim-reads-what-it-takes")
+def test_a_claim_reads_hardly_more_before_a_million_rows_than_before_a_thousand():
+    fill = "INSERT INTO pgbus_messages (queue, task, payload) SELECT 'default', 't', '{}' FROM generate_series(1, %s)"
+    with sessions() as worker:
+        # In the place of the line, without WAL, and gone with the session.
+        worker.sql("CREATE TEMPORARY TABLE pgbus_messages (LIKE pgbus_messages INCLUDING ALL)")
+        worker.sql(fill, 1000)
+        few = worker.do(pages_read, 0)
+        for _ in range(9):  # each within the patience of a session
+            worker.sql(fill, 111_000)
+        many = worker.do(pages_read, 0)
+        worker.sql("DROP TABLE pg_temp.pgbus_messages")
+    assert 0 < many < 2 * few
