@@ -236,7 +236,7 @@ def gone(key="a"):
 
 
 def nowhere(table, alias):
-    return f"AND NOT EXISTS (SELECT 1 FROM {table} AS {alias} WHERE {alias}.id = held.message_id)"
+    return f"AND NOT EXISTS (SELECT 1 FROM {table} AS {alias} WHERE {alias}.id = held.message_id OFFSET 0)"
 
 
 @pytest.mark.proves("a-key-is-reaped-on-proof-only")
