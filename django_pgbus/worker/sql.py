@@ -36,7 +36,8 @@ BEAT = Statement(
     locks=("workers", "election"),
 )
 
-# Asked only when there is no dispatcher: an idle process writes its own row and nothing else.
+# A worker asks only when there is no dispatcher: an idle process writes its own row and nothing else. Who has no beat
+# (the probe for AppSignal) renews its term by asking again.
 RUN_FOR_OFFICE = Statement(
     sql="""
     INSERT INTO pgbus_election AS election (office, worker, until)
@@ -44,7 +45,8 @@ RUN_FOR_OFFICE = Statement(
     ON CONFLICT (office) DO UPDATE
     SET worker = excluded.worker,
         until = excluded.until
-    WHERE election.until <= statement_timestamp()
+    WHERE election.worker = excluded.worker
+       OR election.until <= statement_timestamp()
     RETURNING election.worker
     """,
     locks=("election",),
