@@ -63,7 +63,7 @@ WALKED = {
     "streams.DROP_LEASES": {"lease_1"},
     "streams.DROP_EXCEPTIONS": {"exception_1"},
 }
-OF_A_PERSON = {"concurrency.MAKE_DUE_NOW", "streams.REDRIVE"}  # no worker runs them
+OF_A_PERSON = {"concurrency.MAKE_DUE_NOW", "streams.REDRIVE"}  # no sweep runs them
 
 
 def statements():
@@ -163,7 +163,8 @@ def test_it_finds_its_rows_by_an_index(planner, pins):
     found = {
         name: planner.do(read_whole, one.sql, pins) - WALKED.get(name, set()) for name, one in statements().items()
     }
-    assert {name: tables for name, tables in found.items() if tables and name not in OF_A_PERSON} == {}
+    left_out = OF_A_PERSON if pins is BY_INDEX else set()
+    assert {name: tables for name, tables in found.items() if tables and name not in left_out} == {}
 
 
 @pytest.mark.parametrize("planner", ["full"], indirect=True)
