@@ -111,7 +111,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         with running(Plan(seconds, options.rate, options.seed), out) as soak:
             soak.run()
         report = Report(soak.found)
-        report.write(out)
     if options.plots and importlib.util.find_spec("matplotlib"):
         report.draw(out, ("svg", "png"))
     if options.record:
@@ -153,7 +152,7 @@ class Soak:
     # --- the run ----------------------------------------------------------------------------------------
 
     def run(self) -> None:
-        """Start everything, sample until it is over, and close the books."""
+        """Start everything, sample until it is over, close the books, and write down what was found."""
         self.start()
         self._began = self._shaped = began = self.send(self.plan.rate, self.plan.seconds)
         number = 1
@@ -164,9 +163,12 @@ class Soak:
         self._settle()
         self._shape_waits(time.time() + EVERY)
         code = self._producers.returncode
-        if not self.books.left:  # The numbers of jobs begin anew.
-            self._run_beside_a_new_one()
-        self._close_books(code or self._producers.returncode)
+        try:
+            if not self.books.left:  # The numbers of jobs begin anew.
+                self._run_beside_a_new_one()
+        finally:  # A control that fails must not cost the hour.
+            self._close_books(code or self._producers.returncode)
+            Report(self.found).write(self.out)
 
     def start(self) -> None:
         """Make the tables, and have the workers ready."""
