@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import json
 import uuid
 
 import pytest
-from django.db import connection
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
 from django_pgbus.queues.line import Line
+from tests.architecture.plans import explained
 from tests.line import COMMITTED, DEFAULT, claim, put, succeed
 from tests.races.test_late_commits import clock, passed_over  # noqa: F401
 from tests.sessions import sessions
@@ -31,11 +30,8 @@ def pages_read(floor: int) -> int:
         "worker": uuid.uuid4(),
     }
     PIN_PLANS.tuples()
-    with connection.cursor() as cursor:
-        cursor.execute(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {sql.CLAIM.sql}", given)
-        found = cursor.fetchone()[0]
-    (top,) = json.loads(found) if isinstance(found, str) else found
-    return sum(top["Plan"][f"{whose} {how} Blocks"] for whose in ("Shared", "Local") for how in ("Hit", "Read"))
+    top, *_ = explained(sql.CLAIM.sql, given, analyze=True)
+    return sum(top[f"{whose} {how} Blocks"] for whose in ("Shared", "Local") for how in ("Hit", "Read"))
 
 
 @pytest.mark.proves("dead-rows-are-not-walked-over")

@@ -7,12 +7,9 @@ worker's own connections, which pin theirs, and by transactional handlers on con
 
 from __future__ import annotations
 
-import json
 import uuid
 
-import psycopg
 import pytest
-from django.db import connection
 
 from django_pgbus.events import sql as events_sql
 from django_pgbus.events.publishing import CHUNK
@@ -20,7 +17,7 @@ from django_pgbus.events.topics import compiled, lookups
 from django_pgbus.idempotency import sql as claims_sql
 from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from tests.architecture.statements import numbered
+from tests.architecture.plans import explained, explained_prepared
 from tests.line import COMMITTED, long_up  # noqa: F401
 from tests.sessions import execute, sessions
 
@@ -105,38 +102,14 @@ def planner(django_db_setup, django_db_blocker):
             planner.sql("RESET ALL")
 
 
-def nodes(plan, above=()):
-    """Return the nodes from the top down, each with the kinds above it."""
-    yield plan, above
-    for child in plan.get("Plans", ()):
-        yield from nodes(child, (*above, plan["Node Type"]))
-
-
-def explained(text, params, options="FORMAT JSON"):
-    """Return the nodes of the plan that psycopg's literals get: that of whoever is not pinned."""
-    with psycopg.ClientCursor(connection.connection) as cursor:
-        cursor.execute(f"EXPLAIN ({options}) {text}", params)
-        found = cursor.fetchone()[0]
-    (top,) = json.loads(found) if isinstance(found, str) else found
-    return [node for node, _ in nodes(top["Plan"])]
-
-
 def explained_pinned(text, arguments):
     """Return the nodes of the plan that a worker's own connection gets."""
     PIN_PLANS.tuples()
     try:
-        with psycopg.ClientCursor(connection.connection) as cursor:
-            cursor.execute(f"PREPARE planned AS {numbered(text)}")
-            try:
-                cursor.execute(f"EXPLAIN (FORMAT JSON) EXECUTE planned({arguments})")
-                found = cursor.fetchone()[0]
-            finally:
-                cursor.execute("DEALLOCATE planned")
+        return explained_prepared(text, arguments)
     finally:
         execute("RESET ALL")
         execute("SET search_path = pgbus_event_plans, public")
-    (top,) = json.loads(found) if isinstance(found, str) else found
-    return [node for node, _ in nodes(top["Plan"])]
 
 
 def scans(found, table):
@@ -195,7 +168,7 @@ def test_of_ten_thousand_subscriptions_only_those_that_fit_are_looked_at(planner
         explained,
         events_sql.PUBLISH.sql,
         published(["orders.shop7.created", "else"]),
-        "ANALYZE, FORMAT JSON, TIMING off",
+        analyze=True,
     )
     looked_at = sum(
         node["Actual Loops"] * (node["Actual Rows"] + node.get("Rows Removed by Filter", 0))
@@ -301,7 +274,7 @@ def test_forgetting_claims_reads_as_many_as_it_may_forget_and_not_the_line(plann
         explained,
         claims_sql.PURGE_CLAIMS.sql,
         {"age": "7 days", "limit": limit},
-        "ANALYZE, FORMAT JSON, TIMING off",
+        analyze=True,
     )
     by_age = [node for node in found if node.get("Index Name", "").startswith("pgbus_processed_events_completed_at")]
     assert rows_read(by_age, "pgbus_processed_events") == limit  # What deletes them may read as it likes.

@@ -7,15 +7,11 @@ is scanned whole, or sorted under the row locks, which then locks more than it r
 
 from __future__ import annotations
 
-import json
-
-import psycopg
 import pytest
-from django.db import connection
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
-from tests.architecture.statements import numbered
+from tests.architecture.plans import explained_prepared
 from tests.line import COMMITTED, long_up  # noqa: F401
 from tests.sessions import execute, sessions
 
@@ -95,22 +91,8 @@ def planner(request, django_db_setup, django_db_blocker):
 
 def plan_of(name):
     """Return the nodes of a plan from the top down, each as (kind, table, kinds above it)."""
-    statement = numbered(getattr(sql, name).sql)
-    with psycopg.ClientCursor(connection.connection) as cursor:
-        cursor.execute(f"PREPARE planned AS {statement}")
-        try:
-            cursor.execute(f"EXPLAIN (FORMAT JSON) EXECUTE planned({ARGUMENTS[name]})")
-            found = cursor.fetchone()[0]
-        finally:
-            cursor.execute("DEALLOCATE planned")
-    (top,) = json.loads(found) if isinstance(found, str) else found
-    return list(nodes(top["Plan"], ()))
-
-
-def nodes(plan, above):
-    yield plan["Node Type"], plan.get("Relation Name"), above
-    for child in plan.get("Plans", ()):
-        yield from nodes(child, (*above, plan["Node Type"]))
+    nodes = explained_prepared(getattr(sql, name).sql, ARGUMENTS[name])
+    return [(node["Node Type"], node.get("Relation Name"), node["Above"]) for node in nodes]
 
 
 def faults(name):

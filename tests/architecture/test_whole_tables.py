@@ -10,16 +10,15 @@ come, and reading all of that one row seems cheaper than looking it up.
 
 from __future__ import annotations
 
-import json
 import re
 from typing import NamedTuple
 
-import psycopg
 import pytest
 from django.db import connection
 
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
-from tests.architecture.statements import all_statements, numbered
+from tests.architecture.plans import explained, explained_prepared
+from tests.architecture.statements import all_statements
 from tests.line import COMMITTED, long_up  # noqa: F401
 from tests.sessions import execute, sessions
 
@@ -124,19 +123,12 @@ def planner(request, django_db_setup, django_db_blocker):
 def read_whole(sql, pins=PIN_PLANS):
     """Return the names, in a statement, of the tables that it reads without knowing where in an index to begin."""
     number = len(set(re.findall(r"%\((\w+)\)s", sql)))
-    with psycopg.ClientCursor(connection.connection) as cursor, connection.connection.transaction(force_rollback=True):
+    with connection.connection.transaction(force_rollback=True):
         pins.tuples()
-        cursor.execute(f"PREPARE planned AS {numbered(sql)}")
-        try:  # The plan is a generic one: no value counts.
-            given = f"({', '.join(['NULL'] * number)})" if number else ""
-            cursor.execute(f"EXPLAIN (FORMAT JSON) EXECUTE planned{given}")
-            found = cursor.fetchone()[0]
-        finally:
-            cursor.execute("DEALLOCATE planned")
-    (top,) = json.loads(found) if isinstance(found, str) else found
+        nodes = explained_prepared(sql, ", ".join(["NULL"] * number))  # The plan is a generic one: no value counts.
     return {
         plan["Alias"]
-        for plan in nodes(top["Plan"])
+        for plan in nodes
         if plan["Node Type"] in {"Seq Scan", "Index Scan", "Index Only Scan"}
         and plan["Relation Name"] in FILL
         and not is_search(plan)
@@ -149,12 +141,6 @@ def is_search(scan):
         return False
     ((first,),) = execute("SELECT pg_get_indexdef(%s::regclass, 1, true)", [scan["Index Name"]])
     return bool(re.search(rf"\({first}\b(?! IS NOT NULL)", scan["Index Cond"]))
-
-
-def nodes(plan):
-    yield plan
-    for child in plan.get("Plans", ()):
-        yield from nodes(child)
 
 
 @pytest.mark.proves("every-statement-finds-its-rows-by-an-index")
@@ -190,13 +176,12 @@ def test_a_plain_join_would_make_it_read_everything(planner):
 
 def passed_over(sql, params, before="SELECT"):
     """Return how many rows, or pairs of them, a statement looks at in vain; nothing that it does is kept."""
-    with psycopg.ClientCursor(connection.connection) as cursor, connection.connection.transaction(force_rollback=True):
-        cursor.execute(before)
-        found = cursor.execute(f"EXPLAIN (ANALYZE, TIMING false, FORMAT JSON) {sql}", params).fetchone()[0]
-    (top,) = json.loads(found) if isinstance(found, str) else found
+    with connection.connection.transaction(force_rollback=True):
+        execute(before)
+        nodes = explained(sql, params, analyze=True)
     return sum(
         plan["Actual Loops"] * (plan.get("Rows Removed by Filter", 0) + plan.get("Rows Removed by Join Filter", 0))
-        for plan in nodes(top["Plan"])
+        for plan in nodes
     )
 
 

@@ -1,0 +1,39 @@
+"""What EXPLAIN says of a statement, as plain values."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import psycopg
+from django.db import connection
+
+from tests.architecture.statements import numbered
+
+Node = dict[str, Any]  # as EXPLAIN has it, and under "Above" the kinds of the nodes above it
+
+
+def explained(sql: str, params: Mapping[str, Any] | None = None, *, analyze: bool = False) -> list[Node]:
+    """Return the nodes, from the top down, of the plan that literals get: that of a caller. `analyze` runs it."""
+    options = "ANALYZE, BUFFERS, TIMING false, " if analyze else ""
+    with psycopg.ClientCursor(connection.connection) as cursor:
+        (found,) = cursor.execute(f"EXPLAIN ({options}FORMAT JSON) {sql}", params).fetchone()
+    (top,) = json.loads(found) if isinstance(found, str) else found
+    return list(_nodes(top["Plan"], ()))
+
+
+def explained_prepared(sql: str, arguments: str) -> list[Node]:
+    """Return the nodes of the plan that it gets when prepared; `arguments` is SQL, in the order of their first use."""
+    with psycopg.ClientCursor(connection.connection) as cursor:
+        cursor.execute(f"PREPARE planned AS {numbered(sql)}")
+        try:
+            return explained(f"EXECUTE planned({arguments})" if arguments else "EXECUTE planned")
+        finally:
+            cursor.execute("DEALLOCATE planned")
+
+
+def _nodes(node: Node, above: tuple[str, ...]) -> Iterator[Node]:
+    yield node | {"Above": above}
+    for child in node.get("Plans", ()):
+        yield from _nodes(child, (*above, node["Node Type"]))
