@@ -149,9 +149,13 @@ STREAMS: Final = (
     ),
     Sabotage(
         name="range-ended-without-its-token",
-        guard="The end of a range asks for its group and not for its token: who has lost it ends another's.",
+        guard="The end of a range does not ask for its token: who has lost it ends another's.",
         rule="6.5",
-        edits=(Edit("streams.sql.COMMIT", "WHERE token = %(token)s::uuid", "WHERE true"),),
+        edits=(
+            Edit("streams.sql.COMMIT", "WHERE token = %(token)s::uuid", "WHERE true"),
+            # Else the statement would raise at two leases, and the run be red for that.
+            Edit("streams.sql.COMMIT", "lease_id = (SELECT", "lease_id IN (SELECT"),
+        ),
         tests=("tests/races/test_ranges.py::test_who_has_lost_a_range_commits_nothing[holds]",),
         chaos=Chaos(
             options=("--minutes", "0.4", "--kinds", "streams", "--every", "1000"),
