@@ -70,7 +70,11 @@ def waits(gate: str) -> str:
 @task
 async def awaits(seconds: float) -> None:
     reached["awaits"].set()
-    await asyncio.sleep(seconds)
+    try:
+        await asyncio.sleep(seconds)
+    except asyncio.CancelledError:
+        reached["cancelled"].set()
+        raise
 
 
 @task(timeout=0.2, max_attempts=1)

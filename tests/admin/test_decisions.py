@@ -83,6 +83,7 @@ def test_discard_marks_what_runs(places: Places, admin_client: Client) -> None:
     assert "discarding" in response.content.decode()
 
 
+@pytest.mark.proves("nothing-happens-before-the-confirmation")
 def test_a_confirmation_names_the_number_and_the_jobs(places: Places, admin_client: Client) -> None:
     letters = [places.dead, *(rows.a_dead_letter() for _ in range(24))]
     response = select(admin_client, "deadletter", "redrive", letters, index=0)

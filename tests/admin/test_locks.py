@@ -191,6 +191,7 @@ def test_as_many_questions_for_a_thousand_keys_as_for_one(admin_client: Client) 
 # --- release ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.proves("release-spares-who-runs")
 def test_release_frees_what_waits_and_lets_in_the_next(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     url = limited(admin_client)["a"]["release_url"]

@@ -168,6 +168,21 @@ def test_staff_without_the_permissions_of_a_page_is_refused(
     assert dump() == before
 
 
+@pytest.mark.proves("every-decision-needs-its-permission")
+def test_without_its_permission_a_confirmed_decision_is_refused(places: Places, login: Login) -> None:
+    let_in = []
+    for model, view in [
+        ("message", "discard"),
+        ("deadletter", "redrive"),
+        ("semaphore", "release"),
+        ("queuestate", "pause"),
+    ]:
+        client = login(*(one for one in ALL if one != DECISIONS[model, view]), username=view)
+        if client.post(address(model, view, places), {"post": "yes"}).status_code != 403:
+            let_in.append(view)
+    assert not let_in
+
+
 @pytest.mark.parametrize(("model", "view"), [pair for pair in urls() if needed(*pair) != {NOBODY}])
 def test_whoever_has_just_the_permissions_of_a_page_may_open_it(
     model: str, view: str, places: Places, login: Login

@@ -133,13 +133,16 @@ def test_one_that_rolls_back_leaves_the_run_alone():
     assert succeed(delivery) == {id}
 
 
+@pytest.mark.proves("a-superseded-run-frees-nothing")
 def test_an_async_run_that_is_handed_back_is_cancelled_and_runs_again():
     jobs.reached["awaits"].clear()
+    jobs.reached["cancelled"].clear()
     id = int(jobs.awaits.enqueue(60).id)
     with a_worker(beat=0.1, lease=2.0):
         assert jobs.reached["awaits"].wait(PATIENCE)
         jobs.reached["awaits"].clear()
         assert lifecycle.hand_back_running([id]) == [id]
+        assert jobs.reached["cancelled"].wait(PATIENCE), "the first run is cancelled"
         assert jobs.reached["awaits"].wait(PATIENCE), "it begins once more"
         assert Message.objects.get(id=id).delivery == 3
         lifecycle.discard([id])

@@ -157,6 +157,7 @@ def test_nothing_is_returned_for_nothing(django_assert_num_queries):
 # --- leave ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.proves("every-job-ends")
 def test_succeeded_it_is_archived_with_its_result_and_its_times():
     (id,) = put()
     worker = uuid.uuid4()
