@@ -44,4 +44,9 @@ def sentences() -> str:
         for row in rows(name, record.goals)
     ]
     head = ("Goal", "What", "Wanted", "Reached", "Measured by")
-    return f"{table(head, figures)}\n\n" + " ".join(part for part in parts if part)
+    beside = [
+        f"{name} beside the peers of its run, the median and in brackets the lowest and highest:\n\n{table(found.heads, found.rows)}"
+        for name, bench in PROMISED.items()
+        if bench in record.parts and (found := reading.by_system(record.parts[bench]))
+    ]
+    return "\n\n".join([table(head, figures), *beside, " ".join(part for part in parts if part)])
