@@ -82,8 +82,10 @@ def figures(series: Sequence[Series]) -> dict[str, list[Panel]]:
             waits("commit to handled, stream entries"),
         ],
         "memory": [
-            Panel("Worker processes, resident (MB)", those("memory", lambda name: name.startswith("worker"))),
-            Panel("Supervisors, resident (MB)", those("memory", lambda name: name.startswith("supervisor"))),
+            Panel("Workers, resident and not shared (MB)", those("memory", lambda name: name.startswith("worker"))),
+            Panel(
+                "Supervisors, resident and not shared (MB)", those("memory", lambda name: name.startswith("supervisor"))
+            ),
             Panel("Process that enqueues, resident (MB)", one("memory", "producers")),
             Panel(
                 "PostgreSQL, all processes, not shared (MB)", one("memory", "PostgreSQL, not shared", "all sessions")
@@ -221,4 +223,5 @@ def _draw_panel(axis: Any, panel: Panel, warm_up: float) -> None:
         axis.set_ylim(0, max(values) * 1.25 or 1)
     axis.yaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{value:,.10g}"))
     if len(panel.lines) > 1:
-        axis.legend(loc="upper right", ncols=min(4, len(panel.lines)), handlelength=1.2, columnspacing=1.0)
+        fits = sum(len(line.label) for line in panel.lines[:4]) <= 56  # letters in the width of a panel
+        axis.legend(loc="upper right" if fits else "best", ncols=4 if fits else 2, handlelength=1.2, columnspacing=1.0)

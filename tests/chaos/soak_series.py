@@ -65,13 +65,15 @@ def _names(samples: list[Sample], of: str) -> list[str]:
 
 def _memory(samples: list[Sample]) -> Iterator[Series]:
     for name in _names(samples, "processes"):
-        yield Series(
-            "memory",
-            name,
-            "MB",
-            _plain(samples, lambda sample: sample["processes"].get(name, {}).get("rss")),  # noqa: B023
-            judged=name != "observer",
-        )
+        # The system may take back pages of libraries, which would hide a leak in what is resident.
+        for what, title in (("rss", name), ("uss", f"{name}, not shared")):
+            yield Series(
+                "memory",
+                title,
+                "MB",
+                _plain(samples, lambda sample: sample["processes"].get(name, {}).get(what)),  # noqa: B023
+                judged=name != "observer",
+            )
     yield Series("memory", "PostgreSQL, not shared", "MB", _plain(samples, lambda sample: sample["server"]["uss"]))
 
 

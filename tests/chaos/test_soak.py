@@ -18,6 +18,7 @@ from tests.chaos.soak_control import BLOCKS, compared
 from tests.chaos.soak_page import page
 from tests.chaos.soak_report import DOCS, Report, read, shape
 from tests.chaos.soak_samples import of_log
+from tests.chaos.soak_series import _memory
 from tests.chaos.soak_verdict import Word, correlated, judged, sloped, windowed
 from tests.chaos.soak_workload import KINDS, MEMBERS, Outcome, Schedule, Sent, shares
 
@@ -60,6 +61,15 @@ def test_a_sawtooth_is_flat(period: int) -> None:
 @pytest.mark.parametrize("period", [60, 290, 300, 310])
 def test_a_growth_under_a_sawtooth_is_seen(period: int) -> None:
     assert word(lambda at: 100 + at % period + 50 * at / HOUR) == Word.GROWING
+
+
+def test_a_leak_is_seen_while_the_system_takes_back_shared_pages() -> None:
+    samples = [
+        {"at": at, "processes": {"worker": {"rss": 60, "uss": 40 + 10 * at / HOUR}}, "server": {"uss": 100}}
+        for at in range(0, 3600, 10)
+    ]
+    growing = [one.name for one in _memory(samples) if judged(one.points, warm_up=900).word == Word.GROWING]
+    assert growing == ["worker, not shared"]
 
 
 def test_noise_is_not_growth() -> None:
