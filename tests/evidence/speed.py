@@ -45,7 +45,8 @@ def sentences() -> str:
     ]
     head = ("Goal", "What", "Wanted", "Reached", "Measured by")
     beside = [
-        f"{name} beside the peers of its run, the median and in brackets the lowest and highest:\n\n{table(found.heads, found.rows)}"
+        f"{name} beside the peers of its run, the median and in brackets the lowest and highest:\n\n"
+        + table(found.heads, found.rows)
         for name, bench in PROMISED.items()
         if bench in record.parts and (found := reading.by_system(record.parts[bench]))
     ]
