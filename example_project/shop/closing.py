@@ -194,7 +194,7 @@ def _add_limits(closing: Closing) -> None:
 
 def _add_jobs(closing: Closing, dead: list[DeadLetter], killed: int) -> None:
     waiting = sum(open_jobs().values())
-    closing.add("worker processes killed", killed)
+    closing.add("worker processes killed", killed, "by the demonstration; yours are not counted")
     closing.add("jobs done", Archived.objects.filter(task__startswith=PATH).count())
     closing.add("jobs that became dead letters", len(dead))
     closing.add("jobs still waiting", waiting, "copies of events too")

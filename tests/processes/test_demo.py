@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
+import signal
+import socket
 import subprocess
 import sys
+from http.client import HTTPConnection
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -16,7 +21,7 @@ REAL = EXAMPLE.parents[1] / "shared" / "data" / "orders.csv"
 pytestmark = pytest.mark.processes
 
 
-def demo(home: Path, *arguments: str, seconds: float) -> str:
+def launch(home: Path, *arguments: str) -> dict[str, Any]:
     environment = {
         **os.environ,
         "DJANGO_SETTINGS_MODULE": "config.settings",
@@ -24,19 +29,55 @@ def demo(home: Path, *arguments: str, seconds: float) -> str:
         "SHOP_HOME": str(home),
     }
     environment.pop("DATABASE_URL", None)  # a demonstration empties its database
+    return {"args": [sys.executable, "manage.py", "demo", *arguments], "cwd": EXAMPLE, "env": environment, "text": True}
+
+
+def demo(home: Path, *arguments: str, seconds: float, code: int = 0) -> str:
     done = subprocess.run(
-        [sys.executable, "manage.py", "demo", *arguments],
-        cwd=EXAMPLE,
-        env=environment,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=seconds,
-        check=False,
+        **launch(home, *arguments), stdin=subprocess.DEVNULL, capture_output=True, timeout=seconds, check=False
     )
     logs = "\n".join(f"{log.name}:\n{log.read_text()[-3000:]}" for log in sorted((home / "var/log").glob("*.log")))
-    assert done.returncode == 0, f"{done.stdout}\n{done.stderr}\n{logs}"
-    return done.stdout
+    assert done.returncode == code, f"{done.stdout}\n{done.stderr}\n{logs}"
+    return done.stdout + done.stderr
+
+
+def watched(home: Path) -> str:
+    """Return what a person at a terminal reads who opens the admin, presses Enter, and at the end Ctrl-C."""
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = f"127.0.0.1:{free.getsockname()[1]}"
+    ours, theirs = os.openpty()
+    printed = ""
+    with (
+        open(ours, encoding="utf-8") as terminal,
+        subprocess.Popen(
+            **launch(home, "--serve", "--address", address),
+            stdin=theirs,
+            stdout=theirs,
+            stderr=theirs,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        ) as running,
+    ):
+        os.close(theirs)
+        try:
+            with contextlib.suppress(OSError):  # how a terminal ends on Linux
+                for line in terminal:
+                    printed += line
+                    if "Press Enter" in line:
+                        with contextlib.closing(HTTPConnection(address)) as browser:
+                            browser.request("GET", "/admin/login/")
+                            assert browser.getresponse().status == 200
+                        os.write(ours, b"signed in\n")
+                    elif "Ctrl-C ends" in line:
+                        running.send_signal(signal.SIGINT)
+                    elif "Stopping." in line:
+                        break
+            assert running.wait(60) == 0, printed
+        finally:
+            running.terminate()
+    assert printed.index("signed in") < printed.index("Workers: ")
+    with pytest.raises(ConnectionRefusedError):
+        HTTPConnection(address).connect()
+    return printed
 
 
 def table(printed: str) -> dict[str, str]:
@@ -46,8 +87,7 @@ def table(printed: str) -> dict[str, str]:
 
 @pytest.mark.timeout(240)
 def test_the_demonstration_adds_up_twice_in_a_row(tmp_path: Path) -> None:
-    for _ in range(2):
-        printed = demo(tmp_path, seconds=110)
+    for printed in (demo(tmp_path, seconds=110), watched(tmp_path)):
         closing = table(printed)
         assert closing["orders written"] == "400"
         assert closing["rows that became dead letters"] == "7"
@@ -75,6 +115,13 @@ def test_the_demonstration_adds_up_twice_in_a_row(tmp_path: Path) -> None:
         assert "its report is mailed" in printed
         assert "Everything adds up." in printed
         assert "/admin/" in printed
+
+
+def test_a_port_that_is_taken_is_said_before_the_shop_is_emptied(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        printed = demo(tmp_path, "--serve", "--address", f"127.0.0.1:{taken.getsockname()[1]}", seconds=60, code=1)
+    assert "name another port with --address" in printed
+    assert "Database:" not in printed
 
 
 @pytest.mark.slow

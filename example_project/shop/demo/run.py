@@ -16,9 +16,9 @@ from django.core.management.base import OutputWrapper
 from django_pgbus import Batch
 from shop import reports, streams
 from shop.closing import Closing, close
-from shop.demo import fresh, repeats
+from shop.demo import fresh, repeats, site
 from shop.demo.progress import Progress
-from shop.demo.workers import MANAGE, Workers
+from shop.demo.workers import Workers
 from shop.gateway import Gateway
 from shop.importing import Imported, import_file
 from shop.jobs import open_jobs, steps_to_come
@@ -49,12 +49,16 @@ class Plan:
 def run(plan: Plan, out: OutputWrapper) -> bool:
     """Give the demonstration; return whether everything adds up."""
     progress = Progress(out)
+    if plan.serve:
+        site.check_free(plan.address)
     prepare(progress)
     with ExitStack() as stack:
         gateway = stack.enter_context(Gateway())
         progress.say(f"Payment gateway: {gateway.url}, of a hundred answers two are failures.")
         imported, again = enqueue(plan, progress)
-        workers = stack.enter_context(Workers(plan.workers, logs=logs(), environment={"SHOP_GATEWAY_URL": gateway.url}))
+        workers = Workers(plan.workers, logs=logs(), environment={"SHOP_GATEWAY_URL": gateway.url})
+        server = open_site(plan, stack, workers.environment, progress) if plan.serve else None
+        stack.enter_context(workers)
         progress.say(f"Workers: {plan.workers} x manage.py runworker, their logs in {logs()}")
         repeated = watch(plan, workers, imported, progress)
         stopped = [] if plan.serve else workers.stop()
@@ -62,12 +66,10 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
         closing.require("exit codes of the workers", stopped, [0] * len(stopped))
         closing.require("whether a worker was killed", workers.killed > 0, imported.enqueued > 0)
         tell(closing, progress)
-        if plan.serve:
-            serve(plan, workers, progress)
+        if server is not None:
+            keep_serving(plan, server, workers, progress)
         else:
-            progress.say(
-                f"To look around: python3 dev.py demo --serve in the folder above, then http://{plan.address}/admin/"
-            )
+            progress.say(f"To watch it in the admin: the same command with --serve, then http://{plan.address}/admin/")
     return not closing.problems
 
 
@@ -81,6 +83,7 @@ def prepare(progress: Progress) -> None:
             raise DemoError(f"Other workers use this database, stop them first: {', '.join(map(str, workers))}.")
         time.sleep(1)
     fresh.empty_shop()
+    logs().mkdir(parents=True, exist_ok=True)
     if fresh.ensure_admin():
         progress.say("Admin user: admin, password: admin (a demo's password; change it before anyone else can log in)")
     else:
@@ -165,22 +168,30 @@ def tell(closing: Closing, progress: Progress) -> None:
         progress.say("\nEverything adds up.")
 
 
-def serve(plan: Plan, workers: Workers, progress: Progress) -> None:
+def open_site(plan: Plan, stack: ExitStack, environment: dict[str, str], progress: Progress) -> subprocess.Popen[bytes]:
+    """Return the server of the site, which ends with `stack`; a person at a terminal gets the time to sign in."""
+    server = stack.enter_context(site.served(plan.address, log=logs() / "site.log", environment=environment))
+    progress.say(
+        f"\nThe admin: http://{plan.address}/admin/   Its page of workers has their pids: kill -9 any of them."
+    )
+    if progress.is_terminal and sys.stdin.isatty():
+        progress.say("The orders wait there. Press Enter to start the workers.")
+        sys.stdin.readline()
+    return server
+
+
+def keep_serving(plan: Plan, server: subprocess.Popen[bytes], workers: Workers, progress: Progress) -> None:
     """Leave site, workers and gateway running until Ctrl-C."""
-    command = [sys.executable, str(MANAGE), "runserver", "--noreload", plan.address]
-    with subprocess.Popen(command, env=workers.environment, stdin=subprocess.DEVNULL) as site:
-        progress.say(f"\nThe admin: http://{plan.address}/admin/   (Ctrl-C ends site and workers)")
-        try:
-            while site.poll() is None:
-                for line in workers.keep_going():
-                    progress.say(line)
-                time.sleep(1)
-        except KeyboardInterrupt:
-            progress.say("Stopping.")
-        finally:
-            site.terminate()
+    try:
+        progress.say(f"\nThe admin stays at http://{plan.address}/admin/   (Ctrl-C ends site and workers)")
+        while server.poll() is None:
+            for line in workers.keep_going():
+                progress.say(line)
+            time.sleep(1)
+    except KeyboardInterrupt:
+        progress.say("Stopping.")
 
 
 def logs() -> Path:
-    """Return where the workers' logs are."""
+    """Return where the logs of workers and site are."""
     return Path(settings.SHOP_HOME) / "var" / "log"

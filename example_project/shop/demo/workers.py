@@ -37,7 +37,6 @@ class Workers:
         self._options: dict[int, tuple[str, ...]] = {}
 
     def __enter__(self) -> Workers:
-        self.logs.mkdir(parents=True, exist_ok=True)
         for _ in range(self.count):
             self.begin("--queues", EVERYTHING, "--streams", f"{ledger.name}/{TOTALS}")
         return self
@@ -58,7 +57,10 @@ class Workers:
         if pid is None:
             return None
         self._asked_for.add(pid)
-        os.kill(pid, KILL)
+        try:
+            os.kill(pid, KILL)
+        except ProcessLookupError:  # Somebody else was faster.
+            return None
         self.killed += 1
         return f"kill -9 {pid} (a worker process; kill number {self.killed})"
 
@@ -68,7 +70,7 @@ class Workers:
         for number, process in list(self._supervisors.items()):
             if process.poll() is None:
                 continue
-            if process.pid not in self._asked_for:
+            if process.returncode != -KILL:  # Whoever watches may kill as many as they like.
                 self._crashes += 1
             if self._crashes > CRASHES:
                 raise WorkersError(f"runworker ends with {process.returncode}; {self._tail(number)}")

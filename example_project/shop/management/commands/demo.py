@@ -10,6 +10,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from shop.demo.run import DemoError, Plan, run
+from shop.demo.site import SiteError
 from shop.demo.workers import WorkersError
 from shop.management.commands.import_orders import positive
 from shop.rows import HeaderError
@@ -37,7 +38,7 @@ class Command(BaseCommand):
             metavar="SECONDS",
             help="Kill a worker process again and again until the end, instead of one in the middle.",
         )
-        parser.add_argument("--serve", action="store_true", help="Leave site and workers running until Ctrl-C.")
+        parser.add_argument("--serve", action="store_true", help="Serve the admin meanwhile, and go on until Ctrl-C.")
         parser.add_argument("--address", default="127.0.0.1:8000", help="Of the site (127.0.0.1:8000).")
 
     def handle(self, **options: Any) -> None:
@@ -46,7 +47,7 @@ class Command(BaseCommand):
         plan = Plan(**{name: options[name] for name in ("file", "workers", "chunk", "kill_every", "serve", "address")})
         try:
             adds_up = run(plan, self.stdout)
-        except (OSError, HeaderError, DemoError, WorkersError) as error:
+        except (OSError, HeaderError, DemoError, SiteError, WorkersError) as error:
             raise CommandError(str(error)) from error
         except KeyboardInterrupt:
             raise CommandError("Interrupted.", returncode=130) from None
