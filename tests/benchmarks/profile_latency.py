@@ -104,9 +104,10 @@ def steps(counters: Counters, sent: list[tuple[int, float, float, float]]) -> di
     for number, _, committed, returned in sent:
         at = {"commit": committed, "returned": returned, "started": starts.get(number)}
         at |= {station: times.get(number) for station, times in passed.items()}
-        # Jobs are far apart: the first that was heard after the commit, and woken after that, is this one.
-        at["heard"] = _next(unnamed["heard"], committed)
-        at["woken"] = _next(unnamed["woken"], at["heard"])
+        # Jobs are far apart: the first that was heard after the commit, and woken after that, is this one. A job
+        # that a look has found before any note has neither: the next note is another job's.
+        at["heard"] = _between(unnamed["heard"], committed, at.get("asked"))
+        at["woken"] = _between(unnamed["woken"], at["heard"], at.get("asked"))
         for name, _ in STEPS:
             before, after = (at.get(station) for station in name.split(" to "))
             if before is not None and after is not None:
@@ -114,10 +115,10 @@ def steps(counters: Counters, sent: list[tuple[int, float, float, float]]) -> di
     return found
 
 
-def _next(times: list[float], after: float | None) -> float | None:
-    if after is None or (place := bisect.bisect_left(times, after)) == len(times):
+def _between(times: list[float], after: float | None, before: float | None) -> float | None:
+    if after is None or before is None or (place := bisect.bisect_left(times, after)) == len(times):
         return None
-    return times[place]
+    return times[place] if times[place] <= before else None
 
 
 def tell(found: list[dict[str, Any]]) -> None:

@@ -11,10 +11,11 @@ from typing import Any
 
 from django.db import connection, connections, transaction
 
-from django_pgbus.postgres.own_connection import PIN_PLANS, own_connection
+from django_pgbus.postgres.own_connection import PIN_PLANS, SETTLED_IN, own_connection, prepare_statements
 from django_pgbus.streams import groups, leases, partitions
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.fence import Fence, check_session
+from django_pgbus.worker.follower import RELAXED
 from tests.benchmarks.payload import ARGUMENTS
 from tests.benchmarks.project import driver
 from tests.benchmarks.project.followed.streams import log
@@ -95,9 +96,10 @@ def claims(entries: int) -> dict[str, float]:
     own = own_connection("benchmark")
     own.connect()
     try:
-        PIN_PLANS.tuples()
-        with own.cursor() as cursor:
-            cursor.execute("SET synchronous_commit = off")
+        SETTLED_IN.hold()
+        prepare_statements(own)
+        PIN_PLANS.hold()
+        RELAXED.hold()
         _claims(entries)  # The session meets each partition for the first time.
         groups.rewind("bench", "bench", 0)
         return _claims(entries)
