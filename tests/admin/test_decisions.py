@@ -18,7 +18,7 @@ from django_pgbus.admin.lists import NEW_FRAME
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
-from tests.admin.conftest import Places
+from tests.admin.conftest import Login, Places
 
 pytestmark = pytest.mark.django_db
 
@@ -56,6 +56,13 @@ def test_redrive_puts_a_dead_letter_back_into_the_line_and_shows_it_there(places
     assert told(response) == ["1 dead letter was redriven."]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[job.pk])
     assert logged() == [("deadletter", str(job.pk), "Redriven.")]
+
+
+@pytest.mark.parametrize("decision", ["redrive", "discard"])
+@pytest.mark.proves("no-decision-without-its-log-entry")
+def test_the_log_names_who_decided(decision: str, places: Places, admin_user: Any, login: Login) -> None:
+    decide(login(is_superuser=True), places.dead, decision)
+    assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
 def test_discard_settles_a_dead_letter(places: Places, admin_client: Client) -> None:

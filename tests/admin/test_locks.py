@@ -16,6 +16,7 @@ from django_pgbus.postgres.keys import shown as shown_name
 from django_pgbus.postgres.keys import stored
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
+from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
 from tests.line import lapse, long_up, snooze, state, succeed  # noqa: F401
@@ -202,6 +203,14 @@ def test_release_frees_what_waits_and_lets_in_the_next(admin_client: Client) -> 
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
     assert slots() == {second: 1}
     assert logged() == [("semaphore", "a", "1 slot was released.")]
+
+
+@pytest.mark.proves("no-decision-without-its-log-entry")
+def test_the_log_names_who_released(admin_user: Any, login: Login) -> None:
+    enqueue(one, "a")
+    anna, url = login(is_superuser=True), address("release", key="a")
+    answer(anna, url, ask(anna, url))
+    assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
 @pytest.mark.proves("release-spares-who-runs")

@@ -14,6 +14,7 @@ from django.urls import reverse
 from django_pgbus.models import Level, QueueState
 from django_pgbus.queues import stats
 from tests.admin import rows
+from tests.admin.conftest import Login
 
 pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_queuestate_changelist"
@@ -84,6 +85,13 @@ def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Clie
         (name, "Paused."),
         (name, "Resumed."),
     ]
+
+
+@pytest.mark.proves("no-decision-without-its-log-entry")
+def test_the_log_names_who_paused(admin_user: Any, login: Login) -> None:
+    rows.a_message()
+    switch(login(is_superuser=True), "pause", "default")
+    assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
 @pytest.mark.proves("no-decision-without-its-log-entry")

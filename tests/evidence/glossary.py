@@ -13,11 +13,14 @@ WORDS: Final = {
     " appear below it.",
     "base": "The position below which nothing can appear any more,"
     " [proven](architecture/floor.md#the-base-and-its-proof) by transaction ids.",
-    "look": "Once a second the poll of a worker reads all rows between base and floor, and leases that have lapsed.",
+    "look": "Once a second the poll of a worker reads the rows between base and floor (5,000 of a level at most), and"
+    " leases that have lapsed.",
     "lease": "The time for which a task is one worker's. Its *beat* lengthens it; once it has passed it has *lapsed*.",
-    "delivery number": "Raised when a task is claimed, or taken from a worker. A run is known by id and number together.",
+    "delivery number": "Raised when a task is claimed, or handed back. A run is known by id and number together, and can"
+    " write only while the row has that number and a lease.",
     "fenced": "A run is fenced *in* until its task is taken from it: released after its lease has lapsed, handed back,"
-    " or taken over. From then on it is fenced *out*, or *superseded*: it can change nothing in the tables of pgbus.",
+    " or taken over. From then on it is fenced *out*, or *superseded*: it can change nothing in the tables of pgbus."
+    " That is what *it has lost its lease* means here; a lease that has only lapsed is not lost yet.",
     "suspect": "A task that ran when its process died. It runs alone until it has ended.",
     "settle": "End a delivery, in one transaction: the task goes to the archive, to the dead letters, or back to wait.",
     "parked": "In `pgbus_blocked_executions`, until a slot or a key is free. To let it in is to *promote* it.",

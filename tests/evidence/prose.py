@@ -41,6 +41,7 @@ PostgreSQL (40001).
 
 Each claim of the five promises, what keeps it, and the test that failed without that. A claim links to its rule; all rules
 follow below, promise by promise. *None: Python* says that no statement keeps it, but the function in the next column.
+Where a row names statements and a function, the function runs them or acts on their answer.
 Numbered guards were taken away one at a time, and the test of the same number failed.
 
 Delivery is **at least once**. A superseded run may still be at work beside its successor, and what it does outside the
@@ -59,7 +60,7 @@ Python 3.11 and pip are all it takes; a PostgreSQL is brought along (`DATABASE_U
 
 ```console
 $ python3 dev.py evidence            # everything: about four hours
-$ python3 dev.py evidence guards     # takes every guard of this page away, one at a time
+$ python3 dev.py evidence guards     # takes away what stands under "Without it", one at a time
 $ python3 dev.py evidence sabotages  # those of the chaos, with their tests and a run of chaos made for each
 $ python3 dev.py evidence chaos      # ten minutes of all faults
 $ python3 dev.py evidence benchmarks # against the peers; needs PYTHON=python3.12 or newer, and redis-server
@@ -100,4 +101,5 @@ LIMITS: Final = """## Limits of what was shown
 - Speed is measured elsewhere, and only there; the rules of the fifth promise say what is read and locked, which does
   not depend on the machine.
 - Where a record is missing this page says so. A record is of the commit that it names, and may be older than the code
-  beside it."""
+  beside it. *With changes* says that it was made before its test or guard was committed; those are in a later commit.
+- Other systems are measured for speed only. What they promise, and whether they keep it, was not tested."""

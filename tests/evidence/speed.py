@@ -30,11 +30,14 @@ def sentences() -> str:
             f"**Not measured yet.** There is no record of the {PAGE}: the promise itself is not shown. What follows is what"
             " a statement reads, locks and writes, which does not depend on the machine."
         )
-    missed = [f"{name} ({wanted.what})" for name, wanted in GOALS.items() if met(name, record.goals) is False]
+    missed = [name for name in GOALS if met(name, record.goals) is False]
+    environment = dict(reading.environment(record))
     caveats = reading.caveats(record)
     parts = [
-        f"Measured: of {len(GOALS)} goals {state()}; see {PAGE}.",
-        f"**Not met**: {', '.join(missed)}." if missed else "",
+        f"Measured on {environment['Measured']} at commit {environment['Commit']}:",
+        f"of {len(GOALS)} goals {state()}; see {PAGE}.",
+        "A ratio is the median of the ratios within each run, which need not be the ratio of two medians.",
+        f"**Not met**: {'; '.join(_missed(name, record) for name in missed)}." if missed else "",
         f"**No figures of record**: {' '.join(caveats)}" if caveats else "",
         "What follows is what a statement reads, locks and writes, which does not depend on the machine.",
     ]
@@ -51,3 +54,8 @@ def sentences() -> str:
         if bench in record.parts and (found := reading.by_system(record.parts[bench]))
     ]
     return "\n\n".join([table(head, figures), *beside, " ".join(part for part in parts if part)])
+
+
+def _missed(name: str, record: Record) -> str:
+    short = [f"{row.what}: {row.reached}, wanted {row.wanted}" for row in rows(name, record.goals) if row.met is False]
+    return f"{name}, {GOALS[name].what} ({'; '.join(short)})"

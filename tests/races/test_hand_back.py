@@ -3,13 +3,28 @@
 from __future__ import annotations
 
 import pytest
+from django.db import transaction
 
 from django_pgbus.models import Message, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests import jobs
 from tests.constrained import enqueue, one
-from tests.line import COMMITTED, LEASE, claim, claim_one, fail, give_up, holding, put, snooze, state, succeed
+from tests.line import (
+    COMMITTED,
+    LEASE,
+    claim,
+    claim_one,
+    fail,
+    give_up,
+    holding,
+    lapse,
+    put,
+    release,
+    snooze,
+    state,
+    succeed,
+)
 from tests.running import a_worker
 from tests.sessions import PATIENCE, execute, sessions, until
 
@@ -133,17 +148,24 @@ def test_one_that_rolls_back_leaves_the_run_alone():
     assert succeed(delivery) == {id}
 
 
+def lose_the_lease(ids):
+    with transaction.atomic():  # No beat comes in between.
+        lapse(*ids)
+        return release(*ids)
+
+
+@pytest.mark.parametrize(("take_away", "next_delivery"), [(lose_the_lease, 2), (lifecycle.hand_back_running, 3)])
 @pytest.mark.proves("a-superseded-run-frees-nothing")
-def test_an_async_run_that_is_handed_back_is_cancelled_and_runs_again():
+def test_an_async_run_that_is_fenced_out_is_cancelled_and_runs_again(take_away, next_delivery):
     jobs.reached["awaits"].clear()
     jobs.reached["cancelled"].clear()
     id = int(jobs.awaits.enqueue(60).id)
     with a_worker(beat=0.1, lease=2.0):
         assert jobs.reached["awaits"].wait(PATIENCE)
         jobs.reached["awaits"].clear()
-        assert lifecycle.hand_back_running([id]) == [id]
+        assert take_away([id]) == [id]
         assert jobs.reached["cancelled"].wait(PATIENCE), "the first run is cancelled"
         assert jobs.reached["awaits"].wait(PATIENCE), "it begins once more"
-        assert Message.objects.get(id=id).delivery == 3
+        assert Message.objects.get(id=id).delivery == next_delivery
         lifecycle.discard([id])
         until(lambda: state(id) == "discarded")

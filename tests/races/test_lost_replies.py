@@ -157,7 +157,7 @@ def test_one_that_was_put_off_may_have_moved_on_before_the_repetition(then, comp
 
 @pytest.mark.parametrize("how", ["released", "taken over", "handed back", "dead", "done by its successor"])
 @pytest.mark.proves("a-superseded-run-is-named")
-def test_one_that_was_superseded_is_told_so(how, completer, superseded):
+def test_one_that_was_superseded_is_told_so(how, completer, superseded, caplog):
     (id,) = put()
     old = claim_one()
     if how == "handed back":
@@ -173,6 +173,8 @@ def test_one_that_was_superseded_is_told_so(how, completer, superseded):
         succeed(claim_one())
     completer.settle(success(old))
     assert superseded == [old]
+    assert f"#{id} (delivery 1, attempt 1) was superseded" in caplog.text
+    assert completer.superseded == 1
     assert completer.counted() == {"superseded": 1}
 
 

@@ -16,6 +16,7 @@ from django_pgbus.concurrency import sql
 from django_pgbus.models import DeadLetter, Semaphore
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.constraints import terms_of
 from django_pgbus.tasks.sweeps import GoOn
 from django_pgbus.tasks.sweeps import SemaphoreForgetter as Forgetter
 from tests import constrained
@@ -68,6 +69,17 @@ def test_of_two_who_promote_one_passes_over():
         assert ann.do(lifecycle.let_in, ["a"]) == 1
         assert at_once(bob, lifecycle.let_in, ["a"]) == 0
         ann.commit()
+    assert (slots("a"), parked()) == ({first: 1}, [second])
+
+
+@pytest.mark.proves("at-most-n-hold-a-slot")
+def test_room_that_was_seen_before_the_lock_is_counted_again():
+    first, second = park(one, "a", number=2)
+    seen = slots_module.look(["a"], terms_of)
+    assert list(seen) == ["a"]
+    with sessions() as other:
+        assert other.do(lifecycle.let_in, ["a"]) == 1
+    slots_module.promote(seen, terms_of)
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
