@@ -22,6 +22,7 @@ from django_pgbus.worker.reporting import Reporter
 COLLECT: Final = 0.003  # seconds
 FULL: Final = 100  # outcomes that are not kept waiting
 BATCH: Final = 500
+BEHIND: Final = 2 * BATCH  # outcomes that wait; all of their jobs run again if the process dies
 
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
 Otherwise = MutableMapping[Delivery, Verdict | None]  # what an outcome came to, where it is not what it says
@@ -56,6 +57,10 @@ class Completer(ConnectedLoop):
 
     def __len__(self) -> int:
         return len(self._outcomes)
+
+    def is_behind(self) -> bool:
+        """Return whether so many outcomes wait, as behind somebody's lock, that nothing more is to be claimed."""
+        return len(self) >= BEHIND
 
     def connected(self) -> None:
         """Pin the plans."""

@@ -55,6 +55,7 @@ class Consumer(ConnectedLoop):
         reporter: Reporter,
         to_be_stopped: Callable[[Delivery], None],
         declare: Callable[[], Any] = lambda: None,
+        completer_is_behind: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__()
         self._plan = plan
@@ -65,6 +66,8 @@ class Consumer(ConnectedLoop):
         self._to_be_stopped = to_be_stopped
         self._declare = declare
         self._declare_at = 0.0  # infinite once it is done
+        self._completer_is_behind = completer_is_behind
+        self._waits_for_completer = False
         self._line = Line()
         self._levels: dict[Level, bool] = {}
         self._paused: set[str] = set()  # queues, as of the last poll
@@ -120,6 +123,11 @@ class Consumer(ConnectedLoop):
         self._may_find = True
         self.wake()
 
+    def settled(self) -> None:
+        """Claim again, if it was for outcomes that were not yet written that it did not."""
+        if self._waits_for_completer:
+            self.wake()
+
     def due_in(self, seconds: float) -> None:
         """Take note that a message of ours will be due."""
         self._quiet = False
@@ -156,6 +164,8 @@ class Consumer(ConnectedLoop):
 
     def work(self) -> float:
         """Do one round."""
+        if self._draining or not self._capsules:
+            self._notes.clear()  # They tell where to claim.
         if self._draining:
             if not self.drained:
                 self._hand_back([delivery for capsule in self._capsules for delivery in capsule.threads.take_back()])
@@ -181,13 +191,15 @@ class Consumer(ConnectedLoop):
         # where somebody has locked a table that claims do not need, lets the next claim go first.
         if not self._poll_fails:
             self._poll_if_due()
-        if self.may_claim and (self._may_find or self._hunts) and self._claim():
+        self._waits_for_completer = self._completer_is_behind()
+        may_claim = self.may_claim and not self._waits_for_completer
+        if may_claim and (self._may_find or self._hunts) and self._claim():
             return 0.0
         if self._poll_fails and self._poll_if_due():
             return 0.0
         now = time.monotonic()
         wait = max(0.0, min(self._next_poll - now, self._next_due - now, ask_again))
-        if self._hunts and self.may_claim:
+        if self._hunts and may_claim:
             if at_work_for <= HUNT_PAUSE:
                 return HUNT_PAUSE_AFTER_A_FIND if self._found else HUNT_PAUSE
             wait = min(wait, at_work_for, HUNT_PAUSE_AT_WORK)

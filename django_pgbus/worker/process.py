@@ -108,6 +108,7 @@ class Process:
             reporter=self._reporter,
             to_be_stopped=self._stop_run,
             declare=self._declare if plan.declares else lambda: 0,
+            completer_is_behind=self._completer.is_behind,
         )
         self._follower = Follower(
             plan=plan,
@@ -281,6 +282,7 @@ class Process:
 
     def _after_settlement(self) -> None:
         self._worked_at = time.monotonic()
+        self._consumer.settled()
         if self._plan.burst and not self._held:
             self._consumer.catch_up()  # Its next look tells whether that was all.
         if self._plan.burst or self._state != "running":

@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.tasks import lifecycle
+from django_pgbus.worker import completer
 from tests.constrained import enqueue, one
 from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
+from tests.running import a_worker
 from tests.sessions import PATIENCE, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
@@ -74,3 +76,27 @@ def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_la
         caller.roll_back()
         assert settling.result(PATIENCE) == {id}
     assert state(id) == "succeeded"
+
+
+def test_a_worker_whose_results_cannot_be_written_stops_claiming_and_goes_on_afterwards(monkeypatch):
+    """Else it runs the whole backlog, holds every outcome, and all of it runs again if it dies."""
+    monkeypatch.setattr(completer, "BEHIND", 20)
+    put()
+    with sessions() as caller:
+        caller.open()
+        caller.sql("LOCK TABLE pgbus_archive")
+        with a_worker(threads=2, poll=60.0) as running:
+            try:
+                consumer = running.process._consumer
+                until(lambda: running.process._completer._busy)
+                ids = put(2000)
+                consumer.catch_up()
+                until(lambda: consumer._waits_for_completer or len(running.process._held) > len(ids))
+                rounds, work = [], consumer.work
+                monkeypatch.setattr(consumer, "work", lambda: (work(), rounds.append(None))[0])
+                held = len(running.process._held)
+                until(lambda: (consumer.roomier(), len(rounds) > 20)[1])
+                assert len(running.process._held) <= held < len(ids)
+            finally:
+                caller.commit()
+            until(lambda: state(ids[-1]) == "succeeded")

@@ -448,3 +448,12 @@ def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(wor
     assert new.delivery > old.delivery
     assert w.stopped == [old]
     assert (old.superseded, new.superseded) == (True, False)
+
+
+@pytest.mark.parametrize("why", ["it follows streams only", "it drains"])
+def test_one_that_claims_nothing_keeps_no_notes(why, worker):
+    w = worker()
+    w.consumer.drain() if why == "it drains" else w.shelves.clear()
+    w.consumer.hear([["ready", "default", 0, False, position] for position in range(10)])
+    w.step()
+    assert not w.consumer._notes
