@@ -76,6 +76,12 @@ def unique_and_one(key: str, *args: Any) -> None: ...
 def unique_or_error(key: str, *args: Any) -> None: ...
 
 
+@ensures_uniqueness(key=_key)
+@limits_concurrency(to=1, key=lambda key, limit: limit, on_conflict="raise")
+@task
+def unique_within(key: str, limit: str) -> None: ...
+
+
 @ensures_uniqueness(key=_key, strategy="while_executing")
 @limits_concurrency(to=1, key=lambda key, limit, *args: limit)
 @task

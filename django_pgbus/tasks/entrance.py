@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -48,58 +49,95 @@ class Entrant:
 
 
 class Entrance:
-    """The steps of `enter`: reserve slots under the semaphores, take keys and store, name the holders of the rest."""
+    """
+    The steps of `enter`: reserve slots under the semaphores, take keys and store, name the holders of the rest.
+
+    Where that has to be tried again, the try before is rolled back first. So all keys that a call holds were taken by one
+    statement, in ascending order, and two calls cannot wait for each other.
+    """
 
     def __init__(self, entrants: Sequence[Entrant]) -> None:
         self._entrants = entrants
+        self._keys = {one: key for one in entrants if (key := one.work.constraints.until_executed) is not None}
         self.semaphores: set[str] = set()  # to be looked at after the commit
 
     def decide(self) -> list[Entered]:
         """Return what became of each, in their order."""
-        if any(entrant.decides_at_once for entrant in self._entrants):
-            with transaction.atomic(using=database()):
-                self._until_decided()
-                if not any(isinstance(entrant.outcome, Enqueued) for entrant in self._entrants):
-                    transaction.set_rollback(True, using=database())  # The locks go with it.
-        else:
-            self._until_decided()
+        # A single one that is refused without a semaphore's lock has left nothing.
+        may_undo = any(one.decides_at_once for one in self._entrants) or (bool(self._keys) and len(self._entrants) > 1)
+        attempt = self._try_or_undo if may_undo else self._try
+        tries = 1
+        while not attempt(tries):
+            tries += 1
         return [entrant.outcome for entrant in self._entrants if entrant.outcome is not None]
 
-    def _until_decided(self) -> None:
-        vanished: dict[int, int] = {}
-        while waiting := [entrant for entrant in self._entrants if entrant.outcome is None]:
-            full = set(self._reserve(waiting))
-            stored_now = self._store([entrant for entrant in waiting if entrant not in full])
-            refused = [entrant for entrant in waiting if entrant not in full and entrant.outcome is None]
-            holders = keys.holders([self._unique(entrant).key for entrant in refused]) if refused else {}
-            for entrant in refused:
-                key = self._unique(entrant)
-                tries = vanished[id(entrant)] = vanished.get(id(entrant), 0) + 1
-                # Gone between the conflict and this look: it is free now, so it is tried again.
-                if key.key in holders or tries == TRIES:
-                    entrant.outcome = HeldElsewhere(key=key.name or key.key, holder=holders.get(key.key))
-            # A slot that was reserved for one whose key is held goes to the next who found none.
-            spared = {self._limit(e).key for e in refused if e.decides_at_once}
-            for entrant in full:
-                limit = self._limit(entrant)
-                if limit.key not in spared or not (stored_now or refused):
-                    entrant.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
+    def _try_or_undo(self, tries: int) -> bool:
+        with transaction.atomic(using=database()):
+            stands = self._try(tries)
+            if not (stands and any(isinstance(entrant.outcome, Enqueued) for entrant in self._entrants)):
+                transaction.set_rollback(True, using=database())  # The locks go with it.
+        return stands
 
-    def _reserve(self, waiting: Sequence[Entrant]) -> list[Entrant]:
-        """Reserve a slot for each that must have one now; return those for whom there is none."""
-        deciding = [entrant for entrant in waiting if entrant.decides_at_once]
-        if not deciding:
-            return []
-        limits = [self._limit(entrant) for entrant in deciding]
+    def _try(self, tries: int) -> bool:
+        """Give each an outcome, and return whether they stand."""
+        for entrant in self._entrants:
+            entrant.outcome = entrant.ordinal = None
+        self._store(self._admitted(looks_first=tries > 1))
+        refused = [entrant for entrant in self._entrants if entrant.outcome is None]
+        if not refused:
+            return True
+        holders = keys.holders([self._keys[entrant].key for entrant in refused])
+        full = {self._limit(entrant).key for entrant in self._entrants if isinstance(entrant.outcome, LimitReached)}
+        for entrant in refused:
+            key = self._keys[entrant]
+            if key.key not in holders:
+                if tries < TRIES:
+                    return False  # Gone between the conflict and this look: it is free now.
+            elif entrant.ordinal is not None and self._limit(entrant).key in full:
+                return False  # Its slot goes to the next who found none.
+            entrant.outcome = HeldElsewhere(key=key.name or key.key, holder=holders.get(key.key))
+        return True
+
+    def _admitted(self, *, looks_first: bool) -> list[Entrant]:
+        """
+        Give a slot to each that must have one now, while there are any, and return who may ask for their key.
+
+        None goes to one whose key is known to be held: by an earlier one of this call, or with `looks_first` by anybody.
+        """
+        free = self._reserve()
+        held = set(keys.holders([key.key for key in self._keys.values()])) if looks_first and free else set()
+        admitted = []
+        for entrant in self._entrants:
+            key = self._keys.get(entrant)
+            if entrant.decides_at_once:
+                limit = self._limit(entrant)
+                if not free.get(limit.key):
+                    entrant.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
+                    continue
+                if key is not None and key.key in held:
+                    continue
+                entrant.ordinal = free[limit.key].popleft()
+            if key is not None:
+                held.add(key.key)
+            admitted.append(entrant)
+        return admitted
+
+    def _reserve(self) -> dict[str, deque[int]]:
+        """Return the free slots of each key, as many as must have one now."""
+        limits = [self._limit(entrant) for entrant in self._entrants if entrant.decides_at_once]
+        if not limits:
+            return {}
         self.semaphores |= {limit.key for limit in limits}  # Whoever held a semaphore looks again.
         ordinals = slots.reserve([limit.key for limit in limits], {limit.key: limit.terms for limit in limits})
-        for entrant, ordinal in zip(deciding, ordinals, strict=True):
-            entrant.ordinal = ordinal
-        return [entrant for entrant in deciding if entrant.ordinal is None]
+        free: dict[str, deque[int]] = {}
+        for limit, ordinal in zip(limits, ordinals, strict=True):
+            if ordinal is not None:
+                free.setdefault(limit.key, deque()).append(ordinal)
+        return free
 
-    def _store(self, entrants: Sequence[Entrant]) -> int:
+    def _store(self, entrants: Sequence[Entrant]) -> None:
         if not entrants:
-            return 0
+            return
         due = entrants[0].work.due
         rows = sql.ENTER.rows(
             ids=[e.id for e in entrants],
@@ -136,12 +174,6 @@ class Entrance:
                 lowest[level] = min(row.position, lowest.get(level) or row.position)
         if lowest:
             wake.after_commit(lowest, soonest)
-        return len(rows)
-
-    @staticmethod
-    def _unique(entrant: Entrant) -> constraints.BoundKey:
-        assert entrant.work.constraints.until_executed is not None
-        return entrant.work.constraints.until_executed
 
     @staticmethod
     def _limit(entrant: Entrant) -> constraints.BoundLimit:

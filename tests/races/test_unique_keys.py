@@ -6,10 +6,13 @@ Taking a key waits for an open transaction that takes or frees the same one, sin
 
 from __future__ import annotations
 
-import pytest
-from django.db import OperationalError
+import threading
 
-from django_pgbus import JobNotUnique, enqueue_many
+import pytest
+from django.db import OperationalError, connection
+from django.test.utils import CaptureQueriesContext
+
+from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
 from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import entrance, lifecycle
 from django_pgbus.tasks import sql as tasks_sql
@@ -26,11 +29,12 @@ from tests.constrained import (
     unique,
     unique_and_one,
     unique_or_none,
+    unique_within,
 )
 from tests.line import COMMITTED, give_up, hand_back, state, succeed
 from tests.races.guards import at_once, came_to, fails_if, started, waits, without
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
-from tests.sessions import sessions
+from tests.sessions import PATIENCE, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -201,6 +205,92 @@ def test_two_bulks_inside_transactions_do_not_deadlock_however_many_rows_they_ha
         outcomes.append(came_to(second))
         (bob.commit if isinstance(outcomes[1], list) else bob.roll_back)()
         assert outcomes == [list("amyz"), []]
+
+
+def within(*pairs):
+    """Enqueue one for each key and limit, and return the keys that were let in, or the classes of their errors."""
+    outcomes = enqueue_many(unique_within, [(pair, {}) for pair in pairs])
+    return [type(one) if isinstance(one, Exception) else one.args[0] for one in outcomes]
+
+
+def is_not_rolled_back(monkeypatch):
+    """if what the first try has taken is kept"""
+    monkeypatch.setattr(entrance.transaction, "set_rollback", lambda *args, **kwargs: None)
+
+
+def after_the_first_try(patch, then, calls=1):
+    """Let so many calls do something between their first statement and their look at the holders."""
+    real, left = lifecycle.keys.holders, [then] * calls
+
+    def holders(wanted):
+        if left:
+            left.pop()()
+        return real(wanted)
+
+    patch.setattr(lifecycle.keys, "holders", holders)
+
+
+@pytest.mark.proves("bulk-neither-deadlocks-nor-fails-as-a-whole")
+@fails_if(is_not_rolled_back)
+def test_two_bulks_that_pass_a_slot_on_do_not_deadlock():
+    """Each has taken one key, and for the slot that it has to spare wants the key that the other has taken."""
+    enqueue(unique, "held")
+    both = threading.Barrier(2)
+    with sessions(2) as (ann, bob), pytest.MonkeyPatch.context() as patch:
+        after_the_first_try(patch, lambda: both.wait(PATIENCE), calls=2)
+        first = ann.begin(within, ("held", "1"), ("a", "1"), ("b", "2"))
+        second = bob.begin(within, ("held", "3"), ("b", "3"), ("a", "4"))
+        outcomes = [came_to(first), came_to(second)]
+    assert OperationalError not in outcomes, "a deadlock"
+    assert sorted(one for outcome in outcomes for one in outcome if isinstance(one, str)) == ["a", "b"]
+
+
+@fails_if(is_not_rolled_back)
+def test_a_bulk_whose_holder_vanishes_does_not_deadlock_with_the_next():
+    """It has `b`, and tries again for `a`, which another has taken who waits for `b`."""
+    holder = enqueue(unique, "a")
+    with sessions(2) as (ann, bob), pytest.MonkeyPatch.context() as patch:
+        begun = []
+
+        def meanwhile():
+            bob.do(lifecycle.discard, [holder])
+            begun.append(bob.begin(bulk, "ab"))
+            bob.wait_until_blocked()
+
+        after_the_first_try(patch, meanwhile)
+        ann.open()
+        first = came_to(ann.begin(bulk, "ab"))
+        (ann.commit if isinstance(first, list) else ann.roll_back)()
+        assert (first, came_to(begun[0])) == ([], ["a", "b"])
+
+
+def test_a_bulk_comes_to_what_its_rows_would_one_by_one():
+    enqueue(unique, "held")
+    rows = [("held", "1"), ("a", "1"), ("b", "1"), ("a", "2"), ("b", "2"), ("held", "2"), ("c", "3")]
+    assert within(*rows) == [
+        JobNotUnique,
+        "a",
+        ConcurrencyLimitExceeded,
+        JobNotUnique,
+        "b",
+        ConcurrencyLimitExceeded,
+        "c",
+    ]
+    taken = keys()
+    assert slots() == {taken["a"]: 1, taken["b"]: 1, taken["c"]: 1}
+    assert Message.objects.count() == len(taken) == 4
+
+
+def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
+    held = [f"held {number}" for number in range(40)]
+    bulk(held)
+    statements = []
+    for number in (2, 40):
+        with CaptureQueriesContext(connection) as sent:
+            outcomes = within(*((key, f"limit {number}") for key in [*held[:number], f"free {number}"]))
+        assert outcomes == [*[JobNotUnique] * number, f"free {number}"]
+        statements.append(sum("pgbus_uniqueness_keys" in query["sql"] for query in sent))
+    assert statements[0] == statements[1]
 
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
