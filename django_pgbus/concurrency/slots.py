@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count, groupby
 from typing import Any, Final, NamedTuple
@@ -19,6 +19,9 @@ from django_pgbus.queues.message import Delivery
 
 BATCH: Final = 500  # keys of one promotion
 AT_ONCE: Final = 100  # tasks of one key in one promotion
+ROWS: Final = 500  # that one statement promotes: it finds each in its arrays by searching them
+ANNOUNCED: Final = 100  # new semaphores of one transaction; the server's table of locks is small, and everybody's
+PATIENCE: Final = "100ms"  # of a promotion, with a transaction that makes the same semaphore unannounced
 UNLIMITED: Final = 2**31 - 1
 IN_VAIN: Final = 3  # promotions in a row that moved nothing: somebody else holds the semaphores and will look again
 ROUNDS: Final = 20  # of one call; the sweep does the rest
@@ -78,8 +81,12 @@ def promote(roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
     """
 
     def transition() -> list[Any]:
+        # In the transaction of somebody else (a project's test) its settings stay as they are.
+        patience = None if connections[database()].in_atomic_block else PATIENCE
         with transaction.atomic(using=database()):
-            _create({key: room.terms for key, room in roomy.items() if not room.created}, wait=False)
+            if missing := _missing([key for key, room in roomy.items() if not room.created]):
+                mine = sql.TRY_TO_CREATE.tuples(keys=missing, patience=patience)
+                _create({key: roomy[key].terms for key, _ in mine})
             locked = dict(sql.LOCK_FREE.tuples(keys=sorted(roomy)))
             return _let_in(locked, roomy, terms_of) if locked else []
 
@@ -133,9 +140,10 @@ def _let_in(locked: dict[str, int], roomy: Mapping[str, Room], terms_of: TermsOf
     chosen: list[tuple[int, int | None, float | None, str | None]] = []
     declared: dict[str, int] = {}
     for key, of_key in groupby(candidates, lambda candidate: candidate.key):
-        held: set[int] | None = None
-        for candidate in of_key:
-            held = set(candidate.ordinals) if held is None else held
+        waiting = list(of_key)
+        held = set(waiting[0].ordinals)
+        free = _lowest_free(held)
+        for candidate in waiting:
             terms = terms_of(candidate.task, candidate.constraints)
             if terms.to is None:
                 chosen.append((candidate.id, None, None, terms.constraints))
@@ -143,15 +151,14 @@ def _let_in(locked: dict[str, int], roomy: Mapping[str, Room], terms_of: TermsOf
             declared[key] = terms.to
             if len(held) >= terms.to:
                 break  # It is next, whatever those behind it would be allowed.
-            chosen.append((candidate.id, _lowest_free(held), terms.duration, None))
+            chosen.append((candidate.id, next(free), terms.duration, None))
     if changed := {key: to for key, to in declared.items() if locked[key] != to}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
-    if not chosen:
-        return []
-    ids, ordinals, durations, constraints = zip(*chosen, strict=True)
-    return sql.PROMOTE.rows(
-        ids=list(ids), ordinals=list(ordinals), durations=list(durations), constraints=list(constraints)
-    )
+    rows: list[Any] = []
+    for start in range(0, len(chosen), ROWS):
+        ids, ordinals, durations, constraints = map(list, zip(*chosen[start : start + ROWS], strict=True))
+        rows += sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
+    return rows
 
 
 def _held(keys: Iterable[str]) -> dict[str, set[int]]:
@@ -161,26 +168,24 @@ def _held(keys: Iterable[str]) -> dict[str, set[int]]:
     return held
 
 
-def _lowest_free(held: set[int]) -> int:
-    """Take the lowest ordinal that is free; with fewer held than allowed it is within the limit."""
-    ordinal = next(number for number in count(1) if number not in held)
-    held.add(ordinal)
-    return ordinal
+def _lowest_free(held: set[int]) -> Iterator[int]:
+    """Take the lowest ordinal that is free, again and again; with fewer held than allowed it is within the limit."""
+    for ordinal in count(1):
+        if ordinal not in held:
+            held.add(ordinal)
+            yield ordinal
 
 
-def _create(wanted: Mapping[str, Terms], *, wait: bool) -> None:
-    if not wanted:
-        return
-    missing = [key for (key,) in sql.MISSING.tuples(keys=sorted(wanted))]
-    if missing and wait:
-        sql.WAIT_TO_CREATE.tuples(keys=missing)
-    elif missing:
-        missing = [key for (key,) in sql.TRY_TO_CREATE.tuples(keys=missing)]
+def _missing(keys: Sequence[str]) -> list[str]:
+    return [key for (key,) in sql.MISSING.tuples(keys=sorted(keys))] if keys else []
+
+
+def _create(missing: Mapping[str, Terms]) -> None:
     if missing:
         sql.CREATE.count(
-            keys=missing,
-            names=[wanted[key].name for key in missing],
-            capacities=[wanted[key].to or 1 for key in missing],
+            keys=list(missing),
+            names=[terms.name for terms in missing.values()],
+            capacities=[terms.to or 1 for terms in missing.values()],
         )
 
 
@@ -193,7 +198,9 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> list[int | Non
     """
     keys = sorted(set(wanted))
     while True:
-        _create({key: terms[key] for key in keys}, wait=True)
+        if missing := _missing(keys):
+            sql.WAIT_TO_CREATE.tuples(keys=missing, most=ANNOUNCED)
+            _create({key: terms[key] for key in missing})
         locked = dict(sql.LOCK.tuples(keys=keys))
         if len(locked) == len(keys):
             break  # Else one was swept in between.
@@ -202,10 +209,11 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> list[int | Non
     held = _held(keys)
     most = [terms[key].to or 1 for key in keys]
     parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=most))
+    free = {key: _lowest_free(held[key]) for key in keys}
     ordinals: list[int | None] = []
     for key in wanted:
         full = len(held[key]) + parked.get(key, 0) >= (terms[key].to or 1)
-        ordinals.append(None if full else _lowest_free(held[key]))
+        ordinals.append(None if full else next(free[key]))
     return ordinals
 
 

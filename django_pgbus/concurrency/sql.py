@@ -23,21 +23,30 @@ MISSING = Statement(
 )
 
 # A row that another transaction has inserted and not committed cannot be skipped, so its creator holds this first.
+# Only for the first keys of a transaction, counted in a setting that a rollback takes back with the locks: tens of
+# thousands would use up the server's locks. For the others the insert itself waits.
 WAIT_TO_CREATE = Statement(
     sql="""
-    SELECT pg_advisory_xact_lock(hashtextextended(missing.key, 20618))
+    WITH before AS MATERIALIZED (
+        SELECT coalesce(nullif(current_setting('pgbus.announced', true), ''), '0')::int AS announced
+    )
+    SELECT pg_advisory_xact_lock(hashtextextended(missing.key, 20618)),
+           set_config('pgbus.announced', missing.announced::text, true)
     FROM (
-        SELECT wanted.key
-        FROM unnest(%(keys)s::text[]) AS wanted (key)
+        SELECT wanted.key, before.announced + wanted.nth AS announced
+        FROM before
+        CROSS JOIN unnest(%(keys)s::text[]) WITH ORDINALITY AS wanted (key, nth)
+        WHERE before.announced + wanted.nth <= %(most)s::int
         ORDER BY wanted.key
         OFFSET 0
     ) AS missing
     """
 )
 
+# With `patience` the insert that follows waits no longer for a creator who holds no such lock.
 TRY_TO_CREATE = Statement(
     sql="""
-    SELECT missing.key
+    SELECT missing.key, set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
     FROM (
         SELECT wanted.key
         FROM unnest(%(keys)s::text[]) AS wanted (key)

@@ -8,7 +8,7 @@ enqueue that has to be decided at once waits.
 from __future__ import annotations
 
 import pytest
-from django.db import OperationalError
+from django.db import OperationalError, transaction
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency, enqueue_many
 from django_pgbus.concurrency import slots as slots_module
@@ -44,7 +44,7 @@ from tests.races.guards import (
     waits,
     without,
 )
-from tests.sessions import sessions, strict_session
+from tests.sessions import execute, sessions, strict_session
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -226,6 +226,56 @@ def test_who_makes_a_semaphore_is_passed_over_by_a_promotion():
         assert state(waiting) == "parked"
         caller.commit()
     assert (slots("a"), state(waiting)) == ({first: 1}, "parked")
+
+
+def advisory_locks():
+    return execute("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()")[0][0]
+
+
+@pytest.fixture
+def two_are_announced(monkeypatch):
+    monkeypatch.setattr(slots_module, "ANNOUNCED", 2)
+
+
+@pytest.mark.parametrize("at_a_time", [1, 6])
+def test_a_transaction_takes_few_of_the_servers_locks_however_many_semaphores_it_makes(at_a_time, two_are_announced):
+    for turn in "ab":  # The count ends with the transaction.
+        with transaction.atomic():
+            for start in range(0, 6, at_a_time):
+                enqueue_many(one_or_error, [((f"{turn}{n}",), {}) for n in range(start, start + at_a_time)])
+            assert advisory_locks() == 2
+    assert len(slots()) == 12
+
+
+def test_the_limit_of_a_semaphore_that_is_made_unannounced_holds(two_are_announced):
+    with sessions(2) as (ann, bob):
+        ann.open()
+        *_, last = [ann.do(enqueue, one_or_error, key) for key in "abc"]
+        begun = bob.begin(enqueue, one_or_error, "c")
+        bob.wait_until_blocked()
+        ann.commit()
+        assert came_to(begun) is ConcurrencyLimitExceeded
+    assert slots("c") == {last: 1}
+
+
+def test_a_promotion_gives_up_on_a_semaphore_that_is_made_unannounced(two_are_announced, monkeypatch):
+    monkeypatch.setattr(slots_module, "PATIENCE", "1ms")
+    with sessions(2) as (caller, worker):
+        caller.open()
+        for key in "abc":
+            caller.do(enqueue, one_or_error, key)
+        (stays,), (goes,) = park(one, "c"), park(one, "d")
+        assert worker.do(lifecycle.let_in, ["c", "d"]) == 1
+        assert (state(stays), state(goes)) == ("parked", "ready")
+        caller.roll_back()
+    assert GoOn().sweep() == 1
+
+
+def test_more_are_promoted_at_once_than_one_statement_takes(monkeypatch):
+    monkeypatch.setattr(slots_module, "ROWS", 3)
+    ids = [id for key in "abcd" for id in park(two, key, number=2)]
+    assert [row.id for row in slots_module.promote(slots_module.look("abcd", terms_of), terms_of)] == ids
+    assert slots() == dict(zip(ids, [1, 2] * 4, strict=True))
 
 
 def test_a_refusal_holds_no_lock_until_its_callers_transaction_ends():
