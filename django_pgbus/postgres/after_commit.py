@@ -28,11 +28,12 @@ def hook_of(connection: Any, make: Callable[[], H]) -> H:
     whenever what this call wrote is committed. One that has spoken does not (Django leaves it in the list of a test).
     """
     savepoints = frozenset(connection.savepoint_ids)
-    hooks: dict[Any, tuple[H, frozenset[str]]] = connection.__dict__.setdefault("_pgbus_hooks", {})
-    hook, inside = hooks.get(make, (None, savepoints))
-    stands = any(getattr(e[1], "__self__", None) is hook for e in reversed(connection.run_on_commit))
+    hooks: dict[Any, tuple[H, frozenset[str], int]] = connection.__dict__.setdefault("_pgbus_hooks", {})
+    hook, inside, place = hooks.get(make, (None, savepoints, 0))
+    # It keeps its place: a rollback that takes an earlier one out of the list takes it too.
+    stands = any(getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[place : place + 1])
     if hook is None or hook.spoken or not stands or not inside <= savepoints:
         hook = make()
-        hooks[make] = (hook, savepoints)
+        hooks[make] = (hook, savepoints, len(connection.run_on_commit))
         transaction.on_commit(hook.speak, using=connection.alias, robust=True)
     return hook

@@ -119,6 +119,20 @@ def test_many_enqueues_of_one_transaction_share_a_hook_and_name_the_lowest_posit
     assert notes == [["ready", "default", 0, False, lowest]]
 
 
+def test_the_hook_is_shared_among_those_of_the_caller_whatever_is_rolled_back(notes):
+    with transaction.atomic():
+        with transaction.atomic():
+            transaction.on_commit(lambda: None)
+        put()
+        with pytest.raises(Undo), transaction.atomic():
+            transaction.on_commit(lambda: None)
+            raise Undo
+        transaction.on_commit(lambda: None)
+        put(queue="later")
+        assert len(connection.run_on_commit) == 3
+    assert queues(notes) == ["default", "later"]
+
+
 def test_each_transaction_has_a_hook_of_its_own(notes):
     for queue in ("first", "second"):
         with transaction.atomic():
