@@ -101,7 +101,7 @@ def look(keys: Iterable[Key]) -> dict[Key, Claim]:
 
 
 def wait_at_most(patience: str | None) -> None:
-    """Let this transaction wait no longer for whoever holds a claim; None leaves it as it is. Locks: none."""
+    """Let this transaction wait no longer for a lock, such as that of a claim; None leaves it as it is. Locks: none."""
     sql.WAIT_AT_MOST.tuples(patience=patience)
 
 

@@ -275,14 +275,7 @@ def _let_in_for_keys(wanted: set[str]) -> list[Any]:
             held = keys.holders(sorted(held))
         if not (free := wanted - held.keys()):
             break
-
-        def transition(free: set[str] = free) -> tuple[list[Any], dict[str, tuple[int, str]]]:
-            with transaction.atomic(using=database()):
-                moved, pointed, waiters = parked.promote_for_keys(sorted(free))
-                keys.reserve(waiters)
-                return moved, pointed
-
-        moved, pointed = retrying(transition)
+        moved, pointed = _promoted_for(sorted(free), PATIENCE)
         rows += moved
         let_go = slots.promote_while_there_is_room(
             {semaphore for _, semaphore in pointed.values()}, constraints.terms_of
@@ -292,6 +285,21 @@ def _let_in_for_keys(wanted: set[str]) -> list[Any]:
         # One that found no slot waits for its semaphore now; the next may have the key.
         wanted = {key for key, (id, _) in pointed.items() if id not in going}
     return rows
+
+
+def _promoted_for(free: Sequence[str], patience: str) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+    """Let in who waits for these keys; one that an open transaction has taken meanwhile is left to its end, or the sweep."""
+
+    def transition(wait: str | None) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+        claims.wait_at_most(wait)
+        moved, pointed, waiters = parked.promote_for_keys(free)
+        keys.reserve(waiters)
+        return moved, pointed
+
+    if (done := _if_nobody_is_in_the_way(transition, patience)) is not None:
+        return done
+    each = [_promoted_for([key], NO_PATIENCE) for key in free] if len(free) > 1 else []
+    return [row for moved, _ in each for row in moved], {key: to for _, pointed in each for key, to in pointed.items()}
 
 
 def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:

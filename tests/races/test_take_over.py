@@ -452,3 +452,20 @@ def test_a_holder_that_beats_is_left_alone_by_the_sweep():
     assert GoOn().sweep() == 0
     assert (state(waiting), keys()) == ("parked", {"a": holder.id})
     assert succeed(holder) == {holder.id}
+
+
+def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(monkeypatch):
+    monkeypatch.setattr(lifecycle, "PATIENCE", "1ms")
+    holders = [started(alone, key) for key in "ab"]
+    stays, goes = enqueue(alone, "a"), enqueue(alone, "b")
+    claim_and_pick_up()
+    with as_if_it_died_before_it_looked():
+        succeed(*holders)
+    with sessions(2) as (caller, worker):
+        caller.open()
+        caller.do(enqueue, unique, "a")
+        assert worker.do(lifecycle.let_in, (), ["a", "b"]) == 1
+        assert (parked(), keys()) == ([stays], {"b": goes})
+        caller.roll_back()
+    assert GoOn().sweep() == 1
+    assert keys() == {"a": stays, "b": goes}
