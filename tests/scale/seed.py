@@ -57,6 +57,8 @@ def _each(number: str) -> str:
 
 
 STATEMENTS: Final = (
+    # Its id makes a job a member of a batch: the same ones are, however many ids were used before.
+    "SELECT setval('pgbus_task_id', (nextval('pgbus_task_id') / 100 + 1) * 100)",
     # --- who works
     f"""
     INSERT INTO pgbus_workers (id, name, host, pid, version, queues, capacity, running, state, listening, lease, beat_at)
