@@ -8,12 +8,13 @@ from dataclasses import dataclass
 from itertools import count, groupby
 from typing import Any, Final, NamedTuple
 
-from django.db import connections, transaction
+from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.concurrency import sql
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres import is_connection_loss, retrying
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.retrying import NO_PATIENCE, PATIENCE, if_nobody_is_in_the_way
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery
 
@@ -21,7 +22,6 @@ BATCH: Final = 500  # keys of one promotion
 AT_ONCE: Final = 100  # tasks of one key in one promotion
 ROWS: Final = 500  # that one statement promotes: it finds each in its arrays by searching them
 ANNOUNCED: Final = 100  # new semaphores of one transaction; the server's table of locks is small, and everybody's
-PATIENCE: Final = "100ms"  # of a promotion, with a transaction that makes the same semaphore unannounced
 UNLIMITED: Final = 2**31 - 1
 IN_VAIN: Final = 3  # promotions in a row that moved nothing: somebody else holds the semaphores and will look again
 ROUNDS: Final = 20  # of one call; the sweep does the rest
@@ -71,26 +71,25 @@ def look(keys: Sequence[str], terms_of: TermsOf) -> dict[str, Room]:
     return found
 
 
-def promote(roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
+def promote(roomy: Mapping[str, Room], terms_of: TermsOf, patience: str = PATIENCE) -> list[Any]:
     """
     Move the best parked tasks of these keys into the line, each with a slot, and return the rows.
 
-    Passes over semaphores that somebody has locked: whoever holds one looks again after its commit. What is free is
-    counted after the lock, in a statement of its own: a count made while waiting would date from before.
+    Passes over semaphores that somebody has locked or makes: whoever holds one looks again after its commit. What is
+    free is counted after the lock, in a statement of its own: a count made while waiting would date from before.
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
 
-    def transition() -> list[Any]:
-        # In the transaction of somebody else (a project's test) its settings stay as they are.
-        patience = None if connections[database()].in_atomic_block else PATIENCE
-        with transaction.atomic(using=database()):
-            if missing := _missing([key for key, room in roomy.items() if not room.created]):
-                mine = sql.TRY_TO_CREATE.tuples(keys=missing, patience=patience)
-                _create({key: roomy[key].terms for key, _ in mine})
-            locked = dict(sql.LOCK_FREE.tuples(keys=sorted(roomy)))
-            return _let_in(locked, roomy, terms_of) if locked else []
+    def transition(wait: str | None) -> list[Any]:
+        if missing := _missing([key for key, room in roomy.items() if not room.created]):
+            _create({key: roomy[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, patience=wait)})
+        locked = dict(sql.LOCK_FREE.tuples(keys=sorted(roomy)))
+        return _let_in(locked, roomy, terms_of) if locked else []
 
-    return retrying(transition)
+    if (rows := if_nobody_is_in_the_way(transition, patience)) is not None:
+        return rows
+    each = roomy.items() if len(roomy) > 1 else ()
+    return [row for key, room in each for row in promote({key: room}, terms_of, NO_PATIENCE)]
 
 
 def promote_while_there_is_room(keys: Iterable[str], terms_of: TermsOf) -> list[Any]:

@@ -8,14 +8,17 @@ from collections.abc import Callable
 from typing import TypeVar
 
 import psycopg
-from django.db import InterfaceError, OperationalError, connections
+from django.db import InterfaceError, OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 
 T = TypeVar("T")
 
-CONFLICTS = frozenset({"40001", "40P01", "55P03"})  # serialization failure, deadlock, lock not available
+LOCK_NOT_AVAILABLE = "55P03"
+CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})  # with a serialization failure and a deadlock
 ATTEMPTS = 5
+PATIENCE = "100ms"  # of a worker, with whoever holds what it needs
+NO_PATIENCE = "1ms"  # once somebody was found: with each of the rest
 LOSS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
 
 
@@ -46,18 +49,39 @@ def is_server_trouble(error: BaseException) -> bool:
     return (sqlstate(error) or "").startswith(("53", "57", "58"))
 
 
-def retrying(transaction: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:
+def retrying(transition: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:
     """
-    Return what `transaction` returns, running it again when PostgreSQL ended it in favour of another one.
+    Return what `transition` returns, running it again when PostgreSQL ended it in favour of another one.
 
     Inside a caller's `atomic()` it runs once: only the caller can repeat what came before.
     """
     for attempt in range(1, attempts + 1):
         try:
-            return transaction()
+            return transition()
         except Exception as error:
             inside = connections[database()].in_atomic_block
             if inside or attempt == attempts or not is_conflict(error):
                 raise
             time.sleep(random.uniform(0, 0.01 * 2**attempt))  # noqa: S311
     raise AssertionError("unreachable")
+
+
+def if_nobody_is_in_the_way(transition: Callable[[str | None], T], patience: str) -> T | None:
+    """
+    Return what a transaction returns; None, and nothing has changed, if another was in the way for longer than `patience`.
+
+    It is given what to set as its `lock_timeout`.
+    """
+    # In the transaction of somebody else (a project's test) its settings stay as they are.
+    wait = None if connections[database()].in_atomic_block else patience
+
+    def impatient() -> T | None:
+        try:
+            with transaction.atomic(using=database()):
+                return transition(wait)
+        except OperationalError as error:
+            if wait is not None and sqlstate(error) == LOCK_NOT_AVAILABLE:
+                return None
+            raise
+
+    return retrying(impatient)

@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
-from django.db import OperationalError, connections, transaction
+from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.batches import counts
@@ -28,7 +28,7 @@ from django_pgbus.postgres.after_commit import hook_of
 from django_pgbus.postgres.arrays import numbers, seconds, texts
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.moments import moment
-from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.retrying import NO_PATIENCE, PATIENCE, if_nobody_is_in_the_way
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Delivery, Level
@@ -56,11 +56,7 @@ CHUNK: Final = 1000  # rows per statement
 MOST_SLOTS: Final = 10_000  # of one key, in one release
 DISCARDS: Final = 500  # parked tasks in one transaction
 WAITERS: Final = 100  # tried for one free key; the sweep goes on
-PATIENCE: Final = "100ms"  # of a pick-up, with whoever holds what it needs
-NO_PATIENCE: Final = "1ms"  # once somebody was found: with each of the rest
-LOCK_NOT_AVAILABLE: Final = "55P03"
 
-T = TypeVar("T")
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
 
 
@@ -296,7 +292,7 @@ def _promoted_for(free: Sequence[str], patience: str) -> tuple[list[Any], dict[s
         keys.reserve(waiters)
         return moved, pointed
 
-    if (done := _if_nobody_is_in_the_way(transition, patience)) is not None:
+    if (done := if_nobody_is_in_the_way(transition, patience)) is not None:
         return done
     each = [_promoted_for([key], NO_PATIENCE) for key in free] if len(free) > 1 else []
     return [row for moved, _ in each for row in moved], {key: to for _, pointed in each for key, to in pointed.items()}
@@ -349,23 +345,6 @@ def _all_or_each(
     return picked
 
 
-def _if_nobody_is_in_the_way(transition: Callable[[str | None], T], patience: str) -> T | None:
-    """Return None, and nothing has changed, if another transaction was in the way for longer than `patience`."""
-    # In the transaction of somebody else (a project's test) its settings stay as they are.
-    wait = None if connections[database()].in_atomic_block else patience
-
-    def impatient() -> T | None:
-        try:
-            with transaction.atomic(using=database()):
-                return transition(wait)
-        except OperationalError as error:
-            if wait is not None and sqlstate(error) == LOCK_NOT_AVAILABLE:
-                return None
-            raise
-
-    return retrying(impatient)
-
-
 def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
     known = event_claims.look(deliveries)
     silent = sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent})
@@ -380,7 +359,7 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
             }
             return event_claims.decide(some, leased, known)
 
-        decided = _if_nobody_is_in_the_way(transition, patience)
+        decided = if_nobody_is_in_the_way(transition, patience)
         return None if decided is None else decided.announced()
 
     return _all_or_each(deliveries, pick)
@@ -393,12 +372,12 @@ def _fenced_out_in_time(holders: Sequence[tuple[int, int]], patience: str) -> se
         claims.wait_at_most(wait)
         return _fenced_out(holders)
 
-    return _if_nobody_is_in_the_way(transition, patience)
+    return if_nobody_is_in_the_way(transition, patience)
 
 
 def _picked_up(deliveries: Sequence[Delivery], bound: dict[int, Constraints], patience: str) -> PickedUp | None:
     """Return None, and nothing has changed, if another transaction was in the way."""
-    taken = _if_nobody_is_in_the_way(lambda wait: _take_both(deliveries, bound, wait), patience)
+    taken = if_nobody_is_in_the_way(lambda wait: _take_both(deliveries, bound, wait), patience)
     if taken is None:
         return None
     picked, semaphores, unique_keys, batches = taken
@@ -535,7 +514,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery], patience: str = PATIEN
         locked = _contested(deliveries)
         return hand_back([(d.id, d.delivery) for d in deliveries if d not in locked]), list(locked)
 
-    if (done := _if_nobody_is_in_the_way(transition, patience)) is not None:
+    if (done := if_nobody_is_in_the_way(transition, patience)) is not None:
         return done
     if len(deliveries) == 1:
         return [], list(deliveries)

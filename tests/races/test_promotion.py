@@ -258,8 +258,7 @@ def test_the_limit_of_a_semaphore_that_is_made_unannounced_holds(two_are_announc
     assert slots("c") == {last: 1}
 
 
-def test_a_promotion_gives_up_on_a_semaphore_that_is_made_unannounced(two_are_announced, monkeypatch):
-    monkeypatch.setattr(slots_module, "PATIENCE", "1ms")
+def test_a_promotion_passes_over_a_semaphore_that_is_made_unannounced(two_are_announced, caplog):
     with sessions(2) as (caller, worker):
         caller.open()
         for key in "abc":
@@ -267,6 +266,7 @@ def test_a_promotion_gives_up_on_a_semaphore_that_is_made_unannounced(two_are_an
         (stays,), (goes,) = park(one, "c"), park(one, "d")
         assert worker.do(lifecycle.let_in, ["c", "d"]) == 1
         assert (state(stays), state(goes)) == ("parked", "ready")
+        assert "ERROR" not in caplog.text, "nothing has failed"
         caller.roll_back()
     assert GoOn().sweep() == 1
 
