@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.streams import sql
@@ -33,6 +34,18 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float) -> list
     None of it counts as an attempt before it begins. Locks: stream_exceptions (skipping).
     """
     found = sql.CLAIM_EXCEPTIONS.tuples(group=group.id, limit=limit, token=token, lease=f"{lease} seconds")
+    return _read(group, token, found)
+
+
+def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[Alone]:
+    """Claim the first entry of each of these keys if it is due, and read no other. Locks: stream_exceptions (skipping)."""
+    if not keys:
+        return []
+    found = sql.CLAIM_NEXT_OF_KEYS.tuples(group=group.id, keys=sorted(keys), token=token, lease=f"{lease} seconds")
+    return _read(group, token, found)
+
+
+def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> list[Alone]:
     alone = []
     for id, position, attempts, key in sorted(found, key=lambda row: row[1]):
         rows = sql.READ_EXCEPTION.of(group.stream).tuples(id=id, position=position)

@@ -466,6 +466,47 @@ CLAIM_EXCEPTIONS = Statement(
     """,
     locks=("stream_exceptions",),
 )
+# The same for keys that are named. CLAIM_EXCEPTIONS passes over every entry that waits behind the first of its key: by
+# that alone, a key's backlog would take time by the square of its length.
+CLAIM_NEXT_OF_KEYS = Statement(
+    sql="""
+    WITH due AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (ARRAY(
+                  SELECT first.id
+                  FROM unnest(%(keys)s::text[]) AS wanted (key)
+                  CROSS JOIN LATERAL (
+                      SELECT open.id
+                      FROM pgbus_stream_exceptions AS open
+                      WHERE open.group_id = %(group)s::bigint
+                        AND open.key BETWEEN wanted.key AND wanted.key
+                        AND open.status || '' IN ('ready', 'running')
+                      ORDER BY open.key, open.position
+                      LIMIT 1
+                  ) AS first
+              ))
+          AND (exception.status = 'ready' AND exception.due_at <= statement_timestamp()) IS TRUE -- for no index to serve
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_keys AS held
+              JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
+              WHERE held.group_id = exception.group_id
+                AND held.key = exception.key
+                AND lease.low < exception.position
+              OFFSET 0
+          )
+        ORDER BY exception.id
+        FOR UPDATE OF exception SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'running',
+        token = %(token)s::uuid,
+        until = statement_timestamp() + %(lease)s::interval
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
+    RETURNING exception.id, exception.position, exception.attempts, exception.key
+    """,
+    locks=("stream_exceptions",),
+)
 READ_EXCEPTION = LogStatement(
     sql="""
     SELECT exception.position,

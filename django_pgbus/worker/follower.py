@@ -37,6 +37,8 @@ BLOCKED: Final = (0.005, 0.25)  # seconds between looks at a hole: a twentieth o
 # A process that follows streams and nothing else stays within one and a half statements a second.
 RARER: Final = 1.25  # intervals between two looks that nothing has asked for
 ALONE: Final = 20  # entries on their own, claimed at once
+SLOW_SEARCH: Final = 0.01  # seconds; one for entries on their own that takes longer has passed over a key's backlog
+SEARCH_RESTS: Final = 10  # times as long as it took; meanwhile only the keys that have just been worked on go on
 CHECK: Final = 60.0  # seconds between looks at whether the logs are as they should be
 DECLARE_AGAIN: Final = 15.0
 LONGEST_REST: Final = 15.0  # seconds that a group is left alone whose statements fail
@@ -85,8 +87,9 @@ class Follower(ConnectedLoop):
 
     def hear(self, streams: list[int]) -> None:
         """Take note that something was appended to these streams."""
-        self._notes.extend(streams)
-        self.wake()
+        if self._lanes and not self._draining:  # Else nobody reads them.
+            self._notes.extend(streams)
+            self.wake()
 
     def catch_up(self) -> None:
         """Look at everything once: notifications may have been missed."""
@@ -470,11 +473,18 @@ class Follower(ConnectedLoop):
         assert lane.group is not None
         sent = time.monotonic()
         lane.due_at = sent + self._plan.poll
-        found = exceptions.claim(lane.group, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease)
+        freed, lane.freed_keys = lane.freed_keys, set()
+        if searches := sent >= lane.searches_at:
+            found = exceptions.claim(lane.group, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease)
+            if (took := time.monotonic() - sent) > SLOW_SEARCH and len(found) < ALONE:
+                lane.searches_at = sent + SEARCH_RESTS * took
+        else:
+            found = exceptions.claim_next(lane.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
+            lane.due_at = min(lane.due_at, lane.searches_at)
         for alone in found:
             alone.confirmed_at = sent
             lane.put(Job(alone))
-        lane.waits_for_keys = not found
+        lane.waits_for_keys = searches and not found
         if found:
             self.idle = False
             self._next_look = 0.0
@@ -516,6 +526,8 @@ class Follower(ConnectedLoop):
         what, handled = ended.job.what, ended.handled
         if not isinstance(what, Range):
             lane.drop(what)
+            if what.key is not None:
+                lane.freed_keys.add(what.key)
             self.failed += handled in {"put off", "dead"}
             self._next_look = 0.0
             self._next_roll = min(self._next_roll, time.monotonic() + ROLL)

@@ -269,6 +269,40 @@ def test_an_entry_that_runs_holds_back_later_ones_of_its_key():
     assert waiting() == {2: ("ready", "a", 0)}
 
 
+def next_of(worker: Worker, *wanted: str) -> list[Any]:
+    return exceptions.claim_next(worker.claimer.group, wanted, token=uuid.uuid4(), lease=30.0)
+
+
+@fails_if(
+    without("streams.CLAIM_NEXT_OF_KEYS", ("IN ('ready', 'running')", "IN ('ready')")),
+    without("streams.CLAIM_NEXT_OF_KEYS", "exception.status = 'ready' AND"),
+    without("streams.CLAIM_NEXT_OF_KEYS", "AND exception.due_at <= statement_timestamp()"),
+)
+def test_the_next_of_a_key_is_its_first_that_is_open_if_that_is_due():
+    one, other = two_workers("aaaa")
+    broken.add(1)
+    one.handle(one.claim())
+    broken.clear()
+    (running,) = next_of(one, "a", "b")
+    assert next_of(other, "a") == []
+    handling.handle_alone(one.consumer, running, Around())
+    execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp() + interval '1 h'")
+    assert next_of(other, "a") == []
+    execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp()")
+    assert [alone.position for alone in (running, *next_of(other, "a"))] == [1, 2]
+
+
+@fails_if(without("streams.CLAIM_NEXT_OF_KEYS", ("lease.low < exception.position", "false")))
+def test_the_next_of_a_key_waits_for_an_open_range_below(impatient):
+    one, other = two_workers("abac")
+    lower, upper = one.claim(), other.claim()
+    other.handle(upper)
+    execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp()")
+    assert next_of(other, "a") == []
+    one.handle(lower)
+    assert [alone.position for alone in next_of(other, "a")] == [3]
+
+
 def test_a_dead_letter_holds_back_nobody():
     one, other = two_workers("aaaa")
     broken.add(1)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import json
 import threading
 import time
@@ -11,6 +12,7 @@ import uuid
 from datetime import UTC, datetime, timedelta
 from functools import wraps
 from typing import Any
+from unittest import mock
 
 import pytest
 from django.contrib.auth.models import Group
@@ -22,6 +24,7 @@ from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Me
 from django_pgbus.queues import wake
 from django_pgbus.streams import exceptions, groups, logs
 from django_pgbus.tasks import runnable
+from django_pgbus.worker import follower
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401
 from tests.running import a_worker, run_burst
@@ -921,6 +924,66 @@ def test_entries_of_a_key_are_done_in_order_also_where_one_fails(size, transacti
         assert [n for which, n in done if which == account] == list(range(account, 40, 4))
     assert execute("SELECT count(*) FROM pgbus_stream_keys") == [(0,)]
     all_done(40)
+
+
+def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
+    """Let a search that finds an entry on its own count as slow, and return a list of the positions that searches found."""
+    search, positions = exceptions.claim, []
+
+    def searched(*args, **kwargs):
+        found = search(*args, **kwargs)
+        positions.extend(alone.position for alone in found)
+        monkeypatch.setattr(follower, "SLOW_SEARCH", 0.0 if found else float("inf"))
+        return found
+
+    monkeypatch.setattr(follower, "SEARCH_RESTS", mock.MagicMock(__mul__=lambda self, took: seconds))
+    monkeypatch.setattr(exceptions, "claim", searched)
+    return positions
+
+
+def failing_at_first(times: int, **options: Any) -> list[int]:
+    """Have a group whose first runs fail, and return a list of what it has done."""
+    done, runs = [], itertools.count()
+
+    @top
+    def handler(entry):
+        if next(runs) < times:
+            raise ValueError
+        done.append(entry.payload["n"])
+
+    a_group(handler, backoff=at_once, **options)
+    return done
+
+
+def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monkeypatch):
+    a_stream().append_many([{"n": n, "account": "a"} for n in range(30)])
+    done = failing_at_first(1, key=by_account)
+    searched_for = after_a_find_the_search_rests(monkeypatch, 3600)
+    with a_worker(**FOLLOW):
+        until(lambda: len(done) == 30)
+    assert (done, searched_for) == (list(range(30)), [1])
+
+
+def test_a_burst_does_not_end_while_the_search_rests(monkeypatch):
+    a_stream(entries=1)
+    done = failing_at_first(2)
+    after_a_find_the_search_rests(monkeypatch, 1.0)
+    follow()
+    assert done == [1]
+
+
+@pytest.mark.parametrize("why", ["it follows no group", "it drains"])
+def test_one_that_claims_nothing_keeps_no_notes(why):
+    a_stream()
+    a_group()
+    with a_worker(streams=("*",) if why == "it drains" else ()) as worker:
+        idle = worker.process._follower
+        if why == "it drains":
+            idle.drain()
+            until(lambda: idle.drained)
+        idle._notes.clear()
+        idle.hear([1] * 10)
+        assert not idle._notes
 
 
 def test_a_dead_letter_lets_the_others_of_its_key_pass():
