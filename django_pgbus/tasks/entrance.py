@@ -82,7 +82,7 @@ class Entrance:
         """Give each an outcome, and return whether they stand."""
         for entrant in self._entrants:
             entrant.outcome = entrant.ordinal = None
-        self._store(self._admitted(looks_first=tries > 1))
+        self._store(self._admitted(looks_first=tries > 1 and len(self._entrants) > 1))
         refused = [entrant for entrant in self._entrants if entrant.outcome is None]
         if not refused:
             return True
@@ -102,24 +102,26 @@ class Entrance:
         """
         Give a slot to each that must have one now, while there are any, and return who may ask for their key.
 
-        None goes to one whose key is known to be held: by an earlier one of this call, or with `looks_first` by anybody.
+        None goes to one whose key an earlier one of this call asks for. With `looks_first` those whose key is held are
+        refused here: else a bulk would be tried again for each holder that ends meanwhile.
         """
         free = self._reserve()
-        held = set(keys.holders([key.key for key in self._keys.values()])) if looks_first and free else set()
+        holders = keys.holders([key.key for key in self._keys.values()]) if looks_first else {}
+        asked_for: set[str] = set()
         admitted = []
         for entrant in self._entrants:
             key = self._keys.get(entrant)
-            if entrant.decides_at_once:
-                limit = self._limit(entrant)
-                if not free.get(limit.key):
-                    entrant.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
-                    continue
-                if key is not None and key.key in held:
-                    continue
-                entrant.ordinal = free[limit.key].popleft()
-            if key is not None:
-                held.add(key.key)
-            admitted.append(entrant)
+            limit = self._limit(entrant) if entrant.decides_at_once else None
+            if limit is not None and not free.get(limit.key):
+                entrant.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
+            elif key is not None and key.key in holders:
+                entrant.outcome = HeldElsewhere(key=key.name or key.key, holder=holders[key.key])
+            elif key is None or key.key not in asked_for:
+                if limit is not None:
+                    entrant.ordinal = free[limit.key].popleft()
+                if key is not None:
+                    asked_for.add(key.key)
+                admitted.append(entrant)
         return admitted
 
     def _reserve(self) -> dict[str, deque[int]]:

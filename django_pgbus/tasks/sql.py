@@ -80,8 +80,10 @@ ENTER = Statement(
     ), entering AS (
         SELECT asked.*, asked.due_at > statement_timestamp() AS later
         FROM asked
+        -- A subquery under the OR would be read anew for each row once it does not fit into work_mem.
+        LEFT JOIN taken ON taken.message_id = asked.id
         WHERE asked.unique_key IS NULL
-           OR asked.id IN (SELECT message_id FROM taken)
+           OR taken.message_id IS NOT NULL
     ), slot AS (
         INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
         SELECT id, semaphore, ordinal, duration

@@ -174,11 +174,17 @@ def test_a_plain_join_would_make_it_read_everything(planner):
     assert planner.do(read_whole, sql.replace("done.id", "ANY (ARRAY[done.id])")) == set()
 
 
-def passed_over(sql, params, before="SELECT"):
-    """Return how many rows, or pairs of them, a statement looks at in vain; nothing that it does is kept."""
+def run(sql, params, *before):
+    """Return the nodes of the plan of a statement that was run; nothing that it does is kept."""
     with connection.connection.transaction(force_rollback=True):
-        execute(before)
-        nodes = explained(sql, params, analyze=True)
+        for statement in before:
+            execute(statement)
+        return explained(sql, params, analyze=True)
+
+
+def passed_over(sql, params, *before):
+    """Return how many rows, or pairs of them, a statement looks at in vain."""
+    nodes = run(sql, params, *before)
     return sum(
         plan["Actual Loops"] * (plan.get("Rows Removed by Filter", 0) + plan.get("Rows Removed by Join Filter", 0))
         for plan in nodes
@@ -199,6 +205,38 @@ def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
 def test_what_is_ahead_of_a_failed_entry_is_looked_for_among_those_of_its_key(planner):
     params = {"group": 20, "limit": 100, "token": "0" * 32, "lease": "30 s"}
     assert planner.do(passed_over, statements()["streams.CLAIM_EXCEPTIONS"].sql, params, PIN_PLANS.sql) <= 100
+
+
+@pytest.mark.parametrize("planner", STATES, indirect=True)
+def test_the_next_of_a_key_is_found_without_reading_its_backlog(planner):
+    backlog = (
+        "INSERT INTO pgbus_stream_exceptions (id, group_id, position, key, due_at) "
+        "SELECT -n, 0, -n, 'hot', now() - interval '1 h' FROM generate_series(1, 2000) AS n"
+    )
+    params = {"group": 0, "keys": ["hot"], "token": "0" * 32, "lease": "30 s"}
+    nodes = planner.do(run, statements()["streams.CLAIM_NEXT_OF_KEYS"].sql, params, backlog, PIN_PLANS.sql)
+    assert nodes[0]["Actual Rows"] == 1
+    assert (
+        max(plan["Actual Loops"] * (plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)) for plan in nodes) < 5
+    )
+
+
+@pytest.mark.parametrize("planner", ["full"], indirect=True)
+def test_a_bulk_that_does_not_fit_into_memory_reads_its_keys_once(planner):
+    sql, rows = statements()["tasks.ENTER"].sql, 6000
+    params = {name: [None] * rows for name in re.findall(r"%\((\w+)\)s::\w+\[\]", sql)} | {
+        "due_at": None,
+        "due_in": None,
+    }
+    params |= {name: ["t"] * rows for name in ("queues", "tasks", "backends", "unique_names")}
+    params |= {
+        "ids": list(range(-rows, 0)),
+        "unique_keys": [f"new {n}" for n in range(rows)],
+        "payloads": ["{}"] * rows,
+    }
+    params |= dict.fromkeys(["priorities", "deliveries"], [0] * rows)
+    nodes = planner.do(run, sql, params, "SET LOCAL work_mem = '64kB'")
+    assert [plan["Actual Loops"] for plan in nodes if plan.get("CTE Name") == "taken"] == [1]
 
 
 def test_what_is_left_out_exists():

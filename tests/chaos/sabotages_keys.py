@@ -15,7 +15,7 @@ KEYS: Final = (
         name="enters-without-its-key",
         guard="An enqueue enters whether or not the insertion of its key met one that is held.",
         rule="3.1",
-        edits=(Edit("tasks.sql.ENTER", "OR asked.id IN (SELECT message_id FROM taken)", "OR true"),),
+        edits=(Edit("tasks.sql.ENTER", "OR taken.message_id IS NOT NULL", "OR true"),),
         tests=(
             "tests/uniqueness/test_keys.py::test_a_second_job_with_the_key_is_refused_and_the_holder_named",
             "tests/races/test_unique_keys.py::test_an_enqueue_waits_for_the_transaction_that_holds_its_key_and_wins_or_is_refused",

@@ -50,7 +50,7 @@ def test_two_who_redrive_and_it_is_there_once():
     assert not DeadLetter.objects.exists()
 
 
-LETS_ALL_IN = "tasks.ENTER", ("OR asked.id IN (SELECT message_id FROM taken)", "OR true")
+LETS_ALL_IN = "tasks.ENTER", ("OR taken.message_id IS NOT NULL", "OR true")
 
 
 @pytest.mark.parametrize("end", ["commits", "rolls back"])

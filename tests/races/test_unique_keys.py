@@ -7,6 +7,7 @@ Taking a key waits for an open transaction that takes or frees the same one, sin
 from __future__ import annotations
 
 import threading
+from concurrent.futures import as_completed
 
 import pytest
 from django.db import OperationalError, connection
@@ -38,7 +39,7 @@ from tests.sessions import PATIENCE, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-LETS_ALL_IN = "tasks.ENTER", ("OR asked.id IN (SELECT message_id FROM taken)", "OR true")
+LETS_ALL_IN = "tasks.ENTER", ("OR taken.message_id IS NOT NULL", "OR true")
 
 
 # --- enqueue against enqueue and settlement -----------------------------------------------------------
@@ -200,11 +201,10 @@ def test_two_bulks_inside_transactions_do_not_deadlock_however_many_rows_they_ha
         second = bob.begin(bulk, "zyma")
         bob.wait_until_blocked()
         between.roll_back()
-        outcomes = [came_to(first)]
-        (ann.commit if isinstance(outcomes[0], list) else ann.roll_back)()
-        outcomes.append(came_to(second))
-        (bob.commit if isinstance(outcomes[1], list) else bob.roll_back)()
-        assert outcomes == [list("amyz"), []]
+        whose = {first: ann, second: bob}
+        for call in as_completed(whose, PATIENCE):
+            (whose[call].commit if isinstance(came_to(call), list) else whose[call].roll_back)()
+        assert [came_to(first), came_to(second)] == [list("amyz"), []]
 
 
 def within(*pairs):
@@ -262,6 +262,21 @@ def test_a_bulk_whose_holder_vanishes_does_not_deadlock_with_the_next():
         first = came_to(ann.begin(bulk, "ab"))
         (ann.commit if isinstance(first, list) else ann.roll_back)()
         assert (first, came_to(begun[0])) == ([], ["a", "b"])
+
+
+def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
+    holders = [enqueue(unique, key) for key in "abcd"]
+    real = entrance.Entrance._store
+    with sessions() as worker:
+
+        def store_and_end_one(self, entrants):
+            real(self, entrants)
+            worker.do(lifecycle.discard, [holders.pop(0)])
+
+        monkeypatch.setattr(entrance.Entrance, "_store", store_and_end_one)
+        first, *refused = enqueue_many(unique, [((key,), {}) for key in "abcd"])
+    assert keys()["a"] == int(first.id)
+    assert [bool(error.holder) for error in refused] == [True] * 3
 
 
 def test_a_bulk_comes_to_what_its_rows_would_one_by_one():
