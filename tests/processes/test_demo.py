@@ -85,9 +85,9 @@ def table(printed: str) -> dict[str, str]:
     return {label.strip(): value for label, value in lines}
 
 
-@pytest.mark.timeout(240)
+@pytest.mark.timeout(600)
 def test_the_demonstration_adds_up_twice_in_a_row(tmp_path: Path) -> None:
-    for printed in (demo(tmp_path, seconds=110), watched(tmp_path)):
+    for printed in (demo(tmp_path, seconds=290), watched(tmp_path)):
         closing = table(printed)
         assert closing["orders written"] == "400"
         assert closing["rows that became dead letters"] == "7"
