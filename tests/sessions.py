@@ -141,7 +141,7 @@ def _backend_pid() -> int:
 def _execute(text: str, params: Any = ()) -> list[Any]:
     with connection.cursor() as cursor:
         cursor.execute(text, params)
-        return cursor.fetchall() if cursor.description else []
+        return cursor.fetchall() if cursor.description is not None else []
 
 
 execute = _execute

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from django_pgbus.batches import sweeps as batches
+from django_pgbus.concurrency import sweeps as concurrency
 from django_pgbus.idempotency import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
 from django_pgbus.queues import sweeps
@@ -36,7 +37,8 @@ SWEEPS: Final = (
     Sweep("free slots of jobs that are nowhere", 60, tasks.SlotReaper().reap, of="slots"),
     Sweep("free keys of jobs that are nowhere", 60, tasks.KeyReaper().reap, of="keys"),
     Sweep("free keys of batches that are nowhere", 60, tasks.free_batch_keys, tasks.KEYS, of="keys"),
-    Sweep("forget unused semaphores", 300, tasks.SemaphoreForgetter().forget),
+    # Half a batch counts as full: some of those that it finds are locked, or used again.
+    Sweep("forget unused semaphores", 300, tasks.SemaphoreForgetter().forget, concurrency.BATCH // 2),
     Sweep("forget unused levels", 3600, sweeps.forget_levels, sweeps.BATCH),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.BATCH),
     Sweep("purge batches", 60, batches.purge_batches, batches.BATCH),

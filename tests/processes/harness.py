@@ -48,7 +48,7 @@ def execute(text: str, *params: Any) -> list[tuple[Any, ...]]:
     """Run a statement and return its rows."""
     with connection.cursor() as cursor:
         cursor.execute(text, params or None)
-        return cursor.fetchall() if cursor.description else []
+        return cursor.fetchall() if cursor.description is not None else []
 
 
 def value(text: str, *params: Any) -> Any:

@@ -13,7 +13,7 @@ from django_pgbus.worker import dispatcher, sql
 from django_pgbus.worker.dispatcher import Dispatcher
 from django_pgbus.worker.sweeps import SWEEPS
 from tests.line import COMMITTED
-from tests.sessions import execute
+from tests.sessions import execute, until
 
 pytestmark = COMMITTED
 
@@ -23,14 +23,17 @@ def _without_the_streams_that_migrate_declares(transactional_db):
     execute("TRUNCATE pgbus_streams CASCADE")
 
 
+def a_dispatcher(sweeps):
+    one = Dispatcher(lambda: True, sweeps)
+    connection.ensure_connection()
+    one._connection, one._session = connection, connection.connection
+    return one
+
+
 def swept():
     """Return the names of the sweeps that a dispatcher runs when all are due."""
     ran = set()
-    noting = [sweep._replace(function=lambda name=sweep.name: ran.add(name) or 0) for sweep in SWEEPS]
-    one = Dispatcher(lambda: True, noting)
-    connection.ensure_connection()
-    one._connection, one._session = connection, connection.connection
-    one.work()
+    a_dispatcher([sweep._replace(function=lambda name=sweep.name: ran.add(name) or 0) for sweep in SWEEPS]).work()
     return ran
 
 
@@ -91,3 +94,9 @@ def test_an_idle_dispatcher_asks_little(monkeypatch, django_assert_max_num_queri
     with django_assert_max_num_queries(int(600 * 0.38)):
         while now < 1600:
             now += one.work() + 0.003
+
+
+def test_all_unused_semaphores_are_forgotten_without_waiting_for_the_next_time():
+    execute("INSERT INTO pgbus_semaphores (key, capacity) SELECT 'order-' || n, 1 FROM generate_series(1, 2500) AS n")
+    one = a_dispatcher([sweep for sweep in SWEEPS if sweep.name == "forget unused semaphores"])
+    until(lambda: (one.work(), not execute("SELECT 1 FROM pgbus_semaphores LIMIT 1"))[1])
