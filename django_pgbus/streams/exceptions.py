@@ -27,13 +27,13 @@ class Alone:
     superseded: bool = False
 
 
-def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float) -> list[Alone]:
+def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[Alone]:
     """
-    Claim entries that are due, the first of its key only, in the order of their positions.
+    Claim entries that are due, the first of its key only, in the order of their positions from `after` on.
 
     None of it counts as an attempt before it begins. Locks: stream_exceptions (skipping).
     """
-    found = sql.CLAIM_EXCEPTIONS.tuples(group=group.id, limit=limit, token=token, lease=f"{lease} seconds")
+    found = sql.CLAIM_EXCEPTIONS.tuples(group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds")
     return _read(group, token, found)
 
 

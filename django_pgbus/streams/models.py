@@ -187,7 +187,7 @@ class EntryException(models.Model):
             models.Index(
                 fields=["group", "key", "position"],
                 name="pgbus_stream_exceptions_key",
-                condition=models.Q(key__isnull=False),
+                condition=models.Q(key__isnull=False) & ~models.Q(status="dead"),
             ),
         ]
 

@@ -430,6 +430,7 @@ CLAIM_EXCEPTIONS = Statement(
         SELECT exception.id
         FROM pgbus_stream_exceptions AS exception
         WHERE exception.group_id = %(group)s::bigint
+          AND exception.position > %(after)s::bigint
           AND (
               (exception.status = 'ready' AND exception.due_at <= statement_timestamp())
               OR (exception.status = 'running' AND exception.until < statement_timestamp())
@@ -441,7 +442,7 @@ CLAIM_EXCEPTIONS = Statement(
                      WHERE earlier.group_id = exception.group_id
                        AND earlier.key BETWEEN exception.key AND exception.key
                        AND earlier.position < exception.position
-                       AND earlier.status || '' IN ('ready', 'running')
+                       AND earlier.status <> 'dead'
                      ORDER BY earlier.key, earlier.position
                      OFFSET 0
                  )
@@ -481,7 +482,7 @@ CLAIM_NEXT_OF_KEYS = Statement(
                       FROM pgbus_stream_exceptions AS open
                       WHERE open.group_id = %(group)s::bigint
                         AND open.key BETWEEN wanted.key AND wanted.key
-                        AND open.status || '' IN ('ready', 'running')
+                        AND open.status <> 'dead'
                       ORDER BY open.key, open.position
                       LIMIT 1
                   ) AS first

@@ -37,8 +37,8 @@ BLOCKED: Final = (0.005, 0.25)  # seconds between looks at a hole: a twentieth o
 # A process that follows streams and nothing else stays within one and a half statements a second.
 RARER: Final = 1.25  # intervals between two looks that nothing has asked for
 ALONE: Final = 20  # entries on their own, claimed at once
-SLOW_SEARCH: Final = 0.01  # seconds; one for entries on their own that takes longer has passed over a key's backlog
-SEARCH_RESTS: Final = 10  # times as long as it took; meanwhile only the keys that have just been worked on go on
+SLOW_SEARCH: Final = 0.02  # seconds; one for entries on their own that takes longer has passed over a key's backlog
+SEARCH_RESTS: Final = 10  # times as long as it took
 CHECK: Final = 60.0  # seconds between looks at whether the logs are as they should be
 DECLARE_AGAIN: Final = 15.0
 LONGEST_REST: Final = 15.0  # seconds that a group is left alone whose statements fail
@@ -464,27 +464,37 @@ class Follower(ConnectedLoop):
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.take_apart(found, held, "")
             signals.range_taken_apart.send_robust(sender=type(self), **self._named(lane, found), count=count)
-            lane.due_at = 0.0
+            lane.due_at, lane.waits_for_keys = 0.0, False
         else:
             lane.put(Job(found, known))
         self.idle = False
 
     def _claim_alone(self, lane: Lane) -> bool:
+        """
+        Claim entries on their own.
+
+        A search from the beginning that has passed over a backlog is not repeated for a while. Meanwhile it is carried on to
+        its end, and then the keys go on that have just been worked on.
+        """
         assert lane.group is not None
         sent = time.monotonic()
         lane.due_at = sent + self._plan.poll
         freed, lane.freed_keys = lane.freed_keys, set()
-        if searches := sent >= lane.searches_at:
-            found = exceptions.claim(lane.group, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease)
-            if (took := time.monotonic() - sent) > SLOW_SEARCH and len(found) < ALONE:
-                lane.searches_at = sent + SEARCH_RESTS * took
+        anew = sent >= lane.searches_at
+        if anew or lane.searched_to:
+            after = 0 if anew else lane.searched_to
+            found = exceptions.claim(lane.group, after=after, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease)
+            lane.searched_to = found[-1].position if len(found) == ALONE else 0
         else:
             found = exceptions.claim_next(lane.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
+        if not anew:
             lane.due_at = min(lane.due_at, lane.searches_at)
+        elif (took := time.monotonic() - sent) > SLOW_SEARCH:
+            lane.searches_at = sent + SEARCH_RESTS * took
         for alone in found:
             alone.confirmed_at = sent
             lane.put(Job(alone))
-        lane.waits_for_keys = searches and not found
+        lane.waits_for_keys = anew and not found
         if found:
             self.idle = False
             self._next_look = 0.0
@@ -524,6 +534,7 @@ class Follower(ConnectedLoop):
 
     def _write(self, lane: Lane, ended: Ended) -> None:
         what, handled = ended.job.what, ended.handled
+        lane.waits_for_keys = False  # It may have freed a key, or left an entry that is due.
         if not isinstance(what, Range):
             lane.drop(what)
             if what.key is not None:

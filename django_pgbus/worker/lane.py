@@ -69,7 +69,8 @@ class Lane:
         self.was_alone = False  # what was claimed last were entries on their own
         self.waits_for_keys = False  # what is due waits for another one of its key
         self.freed_keys: set[str] = set()  # of entries on their own that have ended since the last claim of such
-        self.searches_at = 0.0  # when all entries on their own may be searched again
+        self.searches_at = 0.0  # when entries on their own may be searched from the beginning again
+        self.searched_to = 0  # the position at which the last search had found enough; 0 if it came to the end
         self.asked: uuid.UUID | None = None  # the token of a claim that has not been answered
         self.done: deque[Range] = deque()  # handled, to be freed by the next claim
         self.ended: deque[Ended] = deque()

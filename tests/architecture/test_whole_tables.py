@@ -203,22 +203,26 @@ def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
 
 @pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
 def test_what_is_ahead_of_a_failed_entry_is_looked_for_among_those_of_its_key(planner):
-    params = {"group": 20, "limit": 100, "token": "0" * 32, "lease": "30 s"}
+    params = {"group": 20, "after": 0, "limit": 100, "token": "0" * 32, "lease": "30 s"}
     assert planner.do(passed_over, statements()["streams.CLAIM_EXCEPTIONS"].sql, params, PIN_PLANS.sql) <= 100
 
 
-@pytest.mark.parametrize("planner", STATES, indirect=True)
-def test_the_next_of_a_key_is_found_without_reading_its_backlog(planner):
-    backlog = (
-        "INSERT INTO pgbus_stream_exceptions (id, group_id, position, key, due_at) "
-        "SELECT -n, 0, -n, 'hot', now() - interval '1 h' FROM generate_series(1, 2000) AS n"
-    )
-    params = {"group": 0, "keys": ["hot"], "token": "0" * 32, "lease": "30 s"}
-    nodes = planner.do(run, statements()["streams.CLAIM_NEXT_OF_KEYS"].sql, params, backlog, PIN_PLANS.sql)
-    assert nodes[0]["Actual Rows"] == 1
-    assert (
-        max(plan["Actual Loops"] * (plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)) for plan in nodes) < 5
-    )
+BACKLOG = """
+    INSERT INTO pgbus_stream_exceptions (id, group_id, position, key, status, due_at)
+    SELECT -n, -1, n, 'hot', CASE WHEN n <= 500 THEN 'dead' ELSE 'ready' END, now() - interval '1 h'
+    FROM generate_series(1, 1000) AS n
+"""
+
+
+@pytest.mark.parametrize(
+    ("name", "after", "claimed"), [("CLAIM_NEXT_OF_KEYS", 0, 1), ("CLAIM_EXCEPTIONS", 997, 0)], ids=["next", "search"]
+)
+def test_neither_the_dead_letters_nor_the_backlog_of_a_key_are_read(planner, name, after, claimed):
+    params = {"group": -1, "keys": ["hot"], "after": after, "limit": 20, "token": "0" * 32, "lease": "30 s"}
+    nodes = planner.do(run, statements()[f"streams.{name}"].sql, params, BACKLOG, PIN_PLANS.sql)
+    read = [plan["Actual Loops"] * (plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)) for plan in nodes]
+    assert read[0] == claimed
+    assert max(read) < 5
 
 
 @pytest.mark.parametrize("planner", ["full"], indirect=True)

@@ -274,7 +274,7 @@ def next_of(worker: Worker, *wanted: str) -> list[Any]:
 
 
 @fails_if(
-    without("streams.CLAIM_NEXT_OF_KEYS", ("IN ('ready', 'running')", "IN ('ready')")),
+    without("streams.CLAIM_NEXT_OF_KEYS", ("<> 'dead'", "= 'ready'")),
     without("streams.CLAIM_NEXT_OF_KEYS", "exception.status = 'ready' AND"),
     without("streams.CLAIM_NEXT_OF_KEYS", "AND exception.due_at <= statement_timestamp()"),
 )

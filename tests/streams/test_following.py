@@ -964,6 +964,40 @@ def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monke
     assert (done, searched_for) == (list(range(30)), [1])
 
 
+def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkeypatch):
+    entries = 2 * follower.ALONE + 5
+    a_stream(entries=entries)
+    done = failing_at_first(entries)
+    after_a_find_the_search_rests(monkeypatch, 3600)
+    search, began_at = exceptions.claim, []
+
+    def searched(group, *, after, **more):
+        found = search(group, after=after, **more)
+        began_at.extend([after] if found else [])
+        return found
+
+    monkeypatch.setattr(exceptions, "claim", searched)
+    with a_worker(**FOLLOW):
+        until(lambda: len(done) == entries)
+    assert began_at == [0, follower.ALONE, 2 * follower.ALONE]
+
+
+def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkeypatch):
+    """The last search had found that all that is due waits for its key; that says nothing of what has failed since."""
+    a_stream(entries=1)
+    done = failing_at_first(1)
+    write = follower.Follower._write
+
+    def after_a_slow_search_in_vain(self, lane, ended):
+        lane.waits_for_keys, lane.searches_at = True, time.monotonic() + 0.5
+        write(self, lane, ended)
+        self._next_look = 0.0
+
+    monkeypatch.setattr(follower.Follower, "_write", after_a_slow_search_in_vain)
+    follow()
+    assert done == [1]
+
+
 def test_a_burst_does_not_end_while_the_search_rests(monkeypatch):
     a_stream(entries=1)
     done = failing_at_first(2)

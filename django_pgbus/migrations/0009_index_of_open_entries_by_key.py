@@ -1,0 +1,22 @@
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = [
+        ("pgbus", "0008_vacuum_after_purges"),
+    ]
+
+    operations = [
+        migrations.RemoveIndex(
+            model_name="entryexception",
+            name="pgbus_stream_exceptions_key",
+        ),
+        migrations.AddIndex(
+            model_name="entryexception",
+            index=models.Index(
+                condition=models.Q(("key__isnull", False), models.Q(("status", "dead"), _negated=True)),
+                fields=["group", "key", "position"],
+                name="pgbus_stream_exceptions_key",
+            ),
+        ),
+    ]
