@@ -31,10 +31,9 @@ def sentences() -> str:
             " a statement reads, locks and writes, which does not depend on the machine."
         )
     missed = [name for name in GOALS if met(name, record.goals) is False]
-    environment = dict(reading.environment(record))
     caveats = reading.caveats(record)
     parts = [
-        f"Measured on {environment['Measured']} at commit {environment['Commit']}:",
+        f"Measured on {reading.days(record)} at commit {reading.commits(record)}:",
         f"of {len(GOALS)} goals {state()}; see {PAGE}.",
         "A ratio is the median of the ratios within each run, which need not be the ratio of two medians.",
         f"**Not met**: {'; '.join(_missed(name, record) for name in missed)}." if missed else "",

@@ -72,8 +72,8 @@ def caveats(record: Record) -> list[str]:
         found.append(f"Others used more than {MUCH:.0%} of the processors: {', '.join(noisy)}.")
     if small := [name for name, part in record.parts.items() if _is_small(name, part["settings"])]:
         found.append(f"Smaller than usual: {', '.join(small)}.")
-    commits = {part["commit"] for part in record.parts.values()}
-    if len(commits) > 1 or any(commit is None or commit.endswith("+") for commit in commits):
+    states = {part["commit"] for part in record.parts.values()}
+    if len(states) > 1 or any(commit is None or commit.endswith("+") for commit in states):
         found.append("The parts were not all measured at one commit.")
     if len({str(_machine(part)) for part in record.parts.values()}) > 1:
         found.append("The parts were not all measured on one machine.")
@@ -211,8 +211,8 @@ def environment(record: Record) -> list[tuple[str, str]]:
         ("Python", f"{machine['python']}{optimized}, the same for all systems"),
         ("PostgreSQL", _settings(postgres)),
         *([("Redis", _settings(dict(redis)))] if redis else []),
-        ("Commit", ", ".join(sorted({str(one["commit"]) for one in record.parts.values()}))),
-        ("Measured", _days(record)),
+        ("Commit", commits(record)),
+        ("Measured", days(record)),
         ("Took", f"{sum(one['took'] for one in record.parts.values()) / 60:.0f} minutes"),
     ]
 
@@ -222,9 +222,15 @@ def _settings(settings: dict[str, Any]) -> str:
     return f"{version}; " + ", ".join(f"{name} {value}" for name, value in settings.items() if value != "")
 
 
-def _days(record: Record) -> str:
-    days = sorted({part["measured"][:10] for part in record.parts.values()})
-    return days[0] if len(days) == 1 else f"{days[0]} to {days[-1]}"
+def commits(record: Record) -> str:
+    """Return at which commits it was measured."""
+    return ", ".join(sorted({str(part["commit"]) for part in record.parts.values()}))
+
+
+def days(record: Record) -> str:
+    """Return when it was measured."""
+    found = sorted({part["measured"][:10] for part in record.parts.values()})
+    return found[0] if len(found) == 1 else f"{found[0]} to {found[-1]}"
 
 
 def peers(record: Record) -> list[str]:
