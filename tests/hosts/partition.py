@@ -88,7 +88,8 @@ class Seen(NamedTuple):
 
 
 def _follows(line: Seen, was: Seen) -> bool:
-    return line.what == "began" and line.id == was.id and line.delivery > was.delivery
+    # Not by `delivery`, which counts attempts: that of a run which no beat had seen yet is not counted.
+    return line.what == "began" and line.id == was.id and line.at > was.at
 
 
 class Partition:

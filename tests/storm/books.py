@@ -2,7 +2,7 @@
 What the storm's rows add up to.
 
 A run is fenced in from its beginning to the earliest of its end, the kill of its process, and the moment when its
-delivery number was raised. A moment shared by an end and a beginning belongs to the end.
+delivery number was raised or its lapsed lease released. A moment shared by an end and a beginning belongs to the end.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The tables of the books, and the triggers that see a delivery number rise; they belong to the storm, not to pgbus."""
+"""The tables of the books, and the triggers that see a run fenced out; they belong to the storm, not to pgbus."""
 
 from __future__ import annotations
 
@@ -36,6 +36,15 @@ CREATE: Final = """
         INSERT INTO storm_deliveries (id, delivery) VALUES (NEW.id, NEW.delivery);
         RETURN NULL;
     END $$;
+    -- A release takes the lease and leaves the number, which the next claim raises: the run is fenced out from now.
+    CREATE FUNCTION storm_note_released() RETURNS trigger LANGUAGE plpgsql AS $$
+    BEGIN
+        INSERT INTO storm_deliveries (id, delivery) VALUES (NEW.id, NEW.delivery + 1);
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER storm_released AFTER UPDATE ON pgbus_messages
+        FOR EACH ROW WHEN (NEW.delivery = OLD.delivery AND OLD.leased_until IS NOT NULL AND NEW.leased_until IS NULL)
+        EXECUTE FUNCTION storm_note_released();
     CREATE TRIGGER storm_claimed AFTER UPDATE ON pgbus_messages
         FOR EACH ROW WHEN (NEW.delivery <> OLD.delivery) EXECUTE FUNCTION storm_note_message();
     CREATE TRIGGER storm_moved AFTER INSERT ON pgbus_messages
@@ -44,10 +53,11 @@ CREATE: Final = """
         FOR EACH ROW WHEN (NEW.delivery > 0) EXECUTE FUNCTION storm_note_parked();
 """
 DROP: Final = """
+    DROP TRIGGER storm_released ON pgbus_messages;
     DROP TRIGGER storm_claimed ON pgbus_messages;
     DROP TRIGGER storm_moved ON pgbus_messages;
     DROP TRIGGER storm_parked ON pgbus_blocked_executions;
-    DROP FUNCTION storm_note_message, storm_note_parked;
+    DROP FUNCTION storm_note_message, storm_note_parked, storm_note_released;
     DROP TABLE storm_runs, storm_kills, storm_deliveries;
 """
 BEGAN: Final = """

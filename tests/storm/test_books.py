@@ -5,7 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from tests.storm import books
+import pytest
+
+from tests import line
+from tests.line import long_up  # noqa: F401
+from tests.sessions import execute
+from tests.storm import books, tables
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 ONE, TWO = UUID(int=1), UUID(int=2)
@@ -83,3 +88,17 @@ def test_a_uniqueness_key_has_one_run_and_one_job():
     assert len(read(runs, CLAIMS).together()) == 1
     assert len(read([], lives=[("k", at(1), at(3)), ("k", at(2), at(4))]).together()) == 1
     assert read([], lives=[("k", at(1), at(3)), ("k", at(3), at(4)), ("j", at(1), at(2))]).together() == []
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize(("released", "together"), [(True, 0), (False, 1)])
+def test_a_run_is_fenced_out_when_its_lapsed_lease_is_released_and_not_before(released, together):
+    execute(tables.CREATE)
+    first, second = line.put(2)
+    line.claim(worker=ONE)
+    execute(tables.BEGAN, [first, ONE, 1, None, None, "a"])
+    line.lapse(first)
+    if released:
+        assert line.release(first) == [first]
+    execute(tables.BEGAN, [second, ONE, 1, None, None, "a"])
+    assert len(books.read(execute).together()) == together
