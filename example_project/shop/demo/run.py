@@ -136,7 +136,9 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
             progress.say(f"Nothing has moved for {PATIENCE} s. Open jobs: {open_jobs()}")
             progress.say(f"The readers of the ledger are {streams.behind(groups):,} positions behind.")
             break
-        if to_come and _is_time_to_kill(plan, share, workers.killed, now - killed) and (victim := workers.kill_one()):
+        # Who is killed as soon as it is there gets nothing done, and its supervisor waits ever longer to start the next.
+        is_time = to_come and moved > killed and _is_time_to_kill(plan, share, workers.killed, now - killed)
+        if is_time and (victim := workers.kill_one(after=plan.kill_every or 0.0)):
             killed = now
             progress.say(f"{victim}, at {share:.0%}")
         if report is None and (report := reports.arrived(batch)):
