@@ -5,11 +5,13 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
-from django.db import transaction
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
 from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.sweeps import GoOn
 from tests.constrained import (
     claim_and_pick_up,
     enqueue,
@@ -352,3 +354,14 @@ def test_a_paused_queue_is_passed_over():
     lifecycle.pause_queue("slow")
     succeed(run())
     assert (state(stopped), state(following)) == ("parked", "ready")
+
+
+def test_an_enqueue_into_a_paused_queue_does_not_pass_over_all_that_wait_there():
+    lifecycle.pause_queue("slow")
+    with CaptureQueriesContext(connection) as asked:
+        stopped = int(one.using(queue_name="slow").enqueue("a").id)
+    assert [query["sql"] for query in asked if "FROM pgbus_blocked_executions" in query["sql"]] == []
+    assert (state(enqueue(one, "b")), state(stopped)) == ("ready", "parked")
+    lifecycle.resume_queue("slow")
+    GoOn().sweep()
+    assert state(stopped) == "ready"
