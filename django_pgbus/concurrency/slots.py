@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import count, groupby
+from itertools import count, groupby, islice
 from typing import Any, Final, NamedTuple
 
 from django.db import connections
@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.concurrency import sql
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.retrying import NO_PATIENCE, PATIENCE, if_nobody_is_in_the_way
+from django_pgbus.postgres.patience import all_or_each
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery
 
@@ -71,7 +71,7 @@ def look(keys: Sequence[str], terms_of: TermsOf) -> dict[str, Room]:
     return found
 
 
-def promote(roomy: Mapping[str, Room], terms_of: TermsOf, patience: str = PATIENCE) -> list[Any]:
+def promote(roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
     """
     Move the best parked tasks of these keys into the line, each with a slot, and return the rows.
 
@@ -80,16 +80,13 @@ def promote(roomy: Mapping[str, Room], terms_of: TermsOf, patience: str = PATIEN
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
 
-    def transition(wait: str | None) -> list[Any]:
-        if missing := _missing([key for key, room in roomy.items() if not room.created]):
+    def transition(keys: Sequence[str], wait: str | None) -> list[Any]:
+        if missing := _missing([key for key in keys if not roomy[key].created]):
             _create({key: roomy[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, patience=wait)})
-        locked = dict(sql.LOCK_FREE.tuples(keys=sorted(roomy)))
+        locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
         return _let_in(locked, roomy, terms_of) if locked else []
 
-    if (rows := if_nobody_is_in_the_way(transition, patience)) is not None:
-        return rows
-    each = roomy.items() if len(roomy) > 1 else ()
-    return [row for key, room in each for row in promote({key: room}, terms_of, NO_PATIENCE)]
+    return [row for _, rows in all_or_each(sorted(roomy), transition) for row in rows or ()]
 
 
 def promote_while_there_is_room(keys: Iterable[str], terms_of: TermsOf) -> list[Any]:
@@ -188,9 +185,9 @@ def _create(missing: Mapping[str, Terms]) -> None:
         )
 
 
-def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> list[int | None]:
+def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, deque[int]]:
     """
-    Return a free ordinal for each of `wanted` keys, or None where the limit is reached, parked tasks included.
+    Return free ordinals by key, one for each time it is `wanted`, as far as its limit allows, parked tasks included.
 
     In the caller's transaction, and until its end, under the lock of the semaphores: who wants the same key waits.
     Locks: semaphores.
@@ -208,12 +205,11 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> list[int | Non
     held = _held(keys)
     most = [terms[key].to or 1 for key in keys]
     parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=most))
-    free = {key: _lowest_free(held[key]) for key in keys}
-    ordinals: list[int | None] = []
-    for key in wanted:
-        full = len(held[key]) + parked.get(key, 0) >= (terms[key].to or 1)
-        ordinals.append(None if full else next(free[key]))
-    return ordinals
+    free: dict[str, deque[int]] = {}
+    for key, times in Counter(wanted).items():
+        room = (terms[key].to or 1) - (len(held[key]) + parked.get(key, 0))
+        free[key] = deque(islice(_lowest_free(held[key]), max(0, min(times, room))))
+    return free
 
 
 # --- while it runs ------------------------------------------------------------------------------------

@@ -13,6 +13,7 @@ from django_pgbus.conf import database
 from django_pgbus.insights import sql
 from django_pgbus.insights.histogram import BOUNDS, BUCKETS
 from django_pgbus.postgres.arrays import numbers, texts
+from django_pgbus.postgres.patience import wait_at_most
 from django_pgbus.queues.message import Delivery
 
 MOST: Final = 500  # pairs of task and queue between two writes
@@ -93,7 +94,7 @@ class Tally:
         if not self._counts:
             return 0
         with transaction.atomic(using=database()):
-            sql.WAIT_AT_MOST.tuples(patience=PATIENCE)
+            wait_at_most(PATIENCE)  # Numbers are not worth waiting for, whoever has locked the table.
             written = sql.COUNT.count(**_columns(self._counts))
             self._counts = {}
         return written

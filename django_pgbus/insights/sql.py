@@ -7,13 +7,6 @@ away in the same statement, so a reader counts each run once, before and after.
 
 from django_pgbus.postgres import Statement
 
-# For the rest of this transaction: numbers are not worth waiting for, whoever has locked the table.
-WAIT_AT_MOST = Statement(
-    sql="""
-    SELECT set_config('lock_timeout', %(patience)s::text, true)
-    """
-)
-
 # One array per column but for the histograms: theirs stand one behind the other, since arrays of arrays come apart.
 COUNT = Statement(
     sql="""

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 import psycopg
-from django.db import InterfaceError, OperationalError, connections, transaction
+from django.db import InterfaceError, OperationalError, connections
 
 from django_pgbus.conf import database
 
@@ -17,8 +17,6 @@ T = TypeVar("T")
 LOCK_NOT_AVAILABLE = "55P03"
 CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})  # with a serialization failure and a deadlock
 ATTEMPTS = 5
-PATIENCE = "100ms"  # of a worker, with whoever holds what it needs
-NO_PATIENCE = "1ms"  # once somebody was found: with each of the rest
 LOSS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
 
 
@@ -64,24 +62,3 @@ def retrying(transition: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:
                 raise
             time.sleep(random.uniform(0, 0.01 * 2**attempt))  # noqa: S311
     raise AssertionError("unreachable")
-
-
-def if_nobody_is_in_the_way(transition: Callable[[str | None], T], patience: str) -> T | None:
-    """
-    Return what a transaction returns; None, and nothing has changed, if another was in the way for longer than `patience`.
-
-    It is given what to set as its `lock_timeout`.
-    """
-    # In the transaction of somebody else (a project's test) its settings stay as they are.
-    wait = None if connections[database()].in_atomic_block else patience
-
-    def impatient() -> T | None:
-        try:
-            with transaction.atomic(using=database()):
-                return transition(wait)
-        except OperationalError as error:
-            if wait is not None and sqlstate(error) == LOCK_NOT_AVAILABLE:
-                return None
-            raise
-
-    return retrying(impatient)

@@ -48,13 +48,7 @@ HOLD = Statement(
     """,
     locks=("streams",),
 )
-# Nor does anybody wait long for whoever works on the log; the setting ends with the transaction.
-BE_IMPATIENT = Statement(
-    sql="""
-    SELECT set_config('lock_timeout', %(patience)s::text, true)
-    """
-)
-# The same where there is no transaction: returns what it was before.
+# How long this session waits for a lock, where there is no transaction; returns what it was before.
 SET_PATIENCE = Statement(
     sql="""
     WITH before AS MATERIALIZED (

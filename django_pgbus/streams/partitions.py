@@ -18,6 +18,7 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.patience import wait_at_most
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import logs_sql
@@ -75,7 +76,7 @@ def make_ahead(stream: int, size: int) -> int:
         alone = is_alone()
         with transaction.atomic(using=database()):
             if alone:
-                logs_sql.BE_IMPATIENT.rows(patience=PATIENCE)
+                wait_at_most(PATIENCE)
             return _make(logs_sql.HOLD_IF_FREE.row(stream=stream), size, 0)
 
     return retrying(transition)
@@ -164,7 +165,7 @@ def drop_before(stream: int, size: int, position: int) -> int:
         alone = is_alone()
         with transaction.atomic(using=database()):
             if alone:
-                logs_sql.BE_IMPATIENT.rows(patience=PATIENCE)
+                wait_at_most(PATIENCE)
             held = logs_sql.HOLD_IF_FREE.row(stream=stream)
             if held is None:
                 return 0
@@ -188,7 +189,7 @@ def _detach_beside_appends(stream: int, them: Iterable[Any]) -> None:
 def _detach_in_a_moment(stream: int, them: Iterable[Any]) -> None:
     """Detach where a setting must end with its transaction: while this waits for the log, those who append wait too."""
     with transaction.atomic(using=database()):
-        logs_sql.BE_IMPATIENT.rows(patience=LITTLE_PATIENCE)
+        wait_at_most(LITTLE_PATIENCE)
         if logs_sql.HOLD_IF_FREE.row(stream=stream) is not None:
             _detach(stream, them)
 

@@ -130,12 +130,7 @@ class Entrance:
         if not limits:
             return {}
         self.semaphores |= {limit.key for limit in limits}  # Whoever held a semaphore looks again.
-        ordinals = slots.reserve([limit.key for limit in limits], {limit.key: limit.terms for limit in limits})
-        free: dict[str, deque[int]] = {}
-        for limit, ordinal in zip(limits, ordinals, strict=True):
-            if ordinal is not None:
-                free.setdefault(limit.key, deque()).append(ordinal)
-        return free
+        return slots.reserve([limit.key for limit in limits], {limit.key: limit.terms for limit in limits})
 
     def _store(self, entrants: Sequence[Entrant]) -> None:
         if not entrants:
@@ -168,7 +163,9 @@ class Entrance:
             entrant.outcome = Enqueued(row.id, row.enqueued_at)
             level = Level(row.queue, row.priority)
             if row.parks and row.due_in is None:
-                self.semaphores.add(self._limit(entrant).key)
+                # In a paused queue it is no candidate, and a look would pass over all that wait there before it.
+                if not row.is_paused:
+                    self.semaphores.add(self._limit(entrant).key)
             elif row.due_in is not None:
                 soonest[row.queue] = min(row.due_in, soonest.get(row.queue, row.due_in))
                 lowest.setdefault(level, 0)

@@ -28,7 +28,7 @@ from django_pgbus.postgres.after_commit import hook_of
 from django_pgbus.postgres.arrays import numbers, seconds, texts
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.moments import moment
-from django_pgbus.postgres.retrying import NO_PATIENCE, PATIENCE, if_nobody_is_in_the_way
+from django_pgbus.postgres.patience import all_or_each, wait_at_most
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Delivery, Level
@@ -271,7 +271,7 @@ def _let_in_for_keys(wanted: set[str]) -> list[Any]:
             held = keys.holders(sorted(held))
         if not (free := wanted - held.keys()):
             break
-        moved, pointed = _promoted_for(sorted(free), PATIENCE)
+        moved, pointed = _promoted_for(sorted(free))
         rows += moved
         let_go = slots.promote_while_there_is_room(
             {semaphore for _, semaphore in pointed.values()}, constraints.terms_of
@@ -283,18 +283,16 @@ def _let_in_for_keys(wanted: set[str]) -> list[Any]:
     return rows
 
 
-def _promoted_for(free: Sequence[str], patience: str) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+def _promoted_for(free: Sequence[str]) -> tuple[list[Any], dict[str, tuple[int, str]]]:
     """Let in who waits for these keys; one that an open transaction has taken meanwhile is left to its end, or the sweep."""
 
-    def transition(wait: str | None) -> tuple[list[Any], dict[str, tuple[int, str]]]:
-        claims.wait_at_most(wait)
-        moved, pointed, waiters = parked.promote_for_keys(free)
+    def transition(some: Sequence[str], wait: str | None) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+        wait_at_most(wait)
+        moved, pointed, waiters = parked.promote_for_keys(some)
         keys.reserve(waiters)
         return moved, pointed
 
-    if (done := if_nobody_is_in_the_way(transition, patience)) is not None:
-        return done
-    each = [_promoted_for([key], NO_PATIENCE) for key in free] if len(free) > 1 else []
+    each = [done for _, done in all_or_each(free, transition) if done is not None]
     return [row for moved, _ in each for row in moved], {key: to for _, pointed in each for key, to in pointed.items()}
 
 
@@ -322,7 +320,9 @@ def _take_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     needed = {d.id: key for d in deliveries if (key := bound[d.id].while_executing)}
     if needed:
         _take_over(sorted({key.key for key in needed.values()}))
-    picked = _all_or_each(deliveries, lambda some, patience: _picked_up(some, bound, patience))
+    picked = PickedUp()
+    for some, taken in all_or_each(deliveries, lambda some, wait: _take_both(some, bound, wait)):
+        picked.add(PickedUp(contested=list(some)) if taken is None else _picked_up(*taken))
     if picked.parked:
         signals.jobs_parked.send_robust(sender=None, count=len(picked.parked))
     for delivery in picked.dropped:
@@ -333,54 +333,27 @@ def _take_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     return picked
 
 
-def _all_or_each(
-    deliveries: Sequence[Delivery], pick: Callable[[Sequence[Delivery], str], PickedUp | None]
-) -> PickedUp:
-    """Pick all up at once, or if another transaction is in the way each for itself: it may be one that is contested."""
-    if (picked := pick(deliveries, PATIENCE)) is not None:
-        return picked
+def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
+    known = event_claims.look(deliveries)
+
+    def fence_out(holders: Sequence[tuple[int, int]], wait: str | None) -> set[int]:
+        wait_at_most(wait)
+        return _fenced_out(holders)
+
+    def decide(some: Sequence[Delivery], wait: str | None) -> event_claims.Decided:
+        leased = {id for (id,) in sql.LOCK_LEASED.tuples(**_pairs([(d.id, d.delivery) for d in some]), patience=wait)}
+        return event_claims.decide(some, leased, known)
+
+    if silent := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
+        list(all_or_each(silent, fence_out))  # One whose claim is locked stays the holder: it is not taken over now.
     picked = PickedUp()
-    for delivery in deliveries:
-        picked.add(pick([delivery], NO_PATIENCE) or PickedUp(contested=[delivery]))
+    for some, decided in all_or_each(deliveries, decide):
+        picked.add(PickedUp(contested=list(some)) if decided is None else decided.announced())
     return picked
 
 
-def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
-    known = event_claims.look(deliveries)
-    silent = sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent})
-    if silent and _fenced_out_in_time(silent, PATIENCE) is None:
-        for holder in silent:  # One whose claim is locked stays the holder: its claim is not taken over now.
-            _fenced_out_in_time([holder], NO_PATIENCE)
-
-    def pick(some: Sequence[Delivery], patience: str) -> PickedUp | None:
-        def transition(wait: str | None) -> event_claims.Decided:
-            leased = {
-                id for (id,) in sql.LOCK_LEASED.tuples(**_pairs([(d.id, d.delivery) for d in some]), patience=wait)
-            }
-            return event_claims.decide(some, leased, known)
-
-        decided = if_nobody_is_in_the_way(transition, patience)
-        return None if decided is None else decided.announced()
-
-    return _all_or_each(deliveries, pick)
-
-
-def _fenced_out_in_time(holders: Sequence[tuple[int, int]], patience: str) -> set[int] | None:
-    """See _fenced_out(); None, and nothing has changed, if somebody has locked one of their claims."""
-
-    def transition(wait: str | None) -> set[int]:
-        claims.wait_at_most(wait)
-        return _fenced_out(holders)
-
-    return if_nobody_is_in_the_way(transition, patience)
-
-
-def _picked_up(deliveries: Sequence[Delivery], bound: dict[int, Constraints], patience: str) -> PickedUp | None:
-    """Return None, and nothing has changed, if another transaction was in the way."""
-    taken = if_nobody_is_in_the_way(lambda wait: _take_both(deliveries, bound, wait), patience)
-    if taken is None:
-        return None
-    picked, semaphores, unique_keys, batches = taken
+def _picked_up(picked: PickedUp, semaphores: set[str], unique_keys: set[str], batches: set[int]) -> PickedUp:
+    """Do what follows the commit of a pick-up."""
     for delivery in (*picked.parked, *picked.dropped, *picked.lost):
         delivery.ended = True  # A beat that finds it gone has not lost it.
     let_in_after_commit(semaphores, unique_keys, batches)  # Parked, committed, now look again.
@@ -501,7 +474,7 @@ def hand_back(pairs: Iterable[tuple[int, int]], *, even_running: bool = False) -
     return _return(sorted((id, delivery, False, False) for id, delivery in pairs), keeps_claims=even_running)
 
 
-def hand_back_uncontested(deliveries: Sequence[Delivery], patience: str = PATIENCE) -> tuple[list[int], list[Delivery]]:
+def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
     """
     Hand back what no other transaction is in the way of; return the ids that went back, and what is contested.
 
@@ -509,16 +482,12 @@ def hand_back_uncontested(deliveries: Sequence[Delivery], patience: str = PATIEN
     Locks: messages (skipping), semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def transition(wait: str | None) -> tuple[list[int], list[Delivery]]:
-        claims.wait_at_most(wait)
-        locked = _contested(deliveries)
-        return hand_back([(d.id, d.delivery) for d in deliveries if d not in locked]), list(locked)
+    def transition(some: Sequence[Delivery], wait: str | None) -> tuple[list[int], list[Delivery]]:
+        wait_at_most(wait)
+        locked = _contested(some)
+        return hand_back([(d.id, d.delivery) for d in some if d not in locked]), list(locked)
 
-    if (done := if_nobody_is_in_the_way(transition, patience)) is not None:
-        return done
-    if len(deliveries) == 1:
-        return [], list(deliveries)
-    each = [hand_back_uncontested([delivery], NO_PATIENCE) for delivery in deliveries]  # It is a slot, key or claim.
+    each = [done or ([], list(some)) for some, done in all_or_each(deliveries, transition)]
     return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
 
 

@@ -105,13 +105,13 @@ class Consumer(ConnectedLoop):
 
     def hear(self, notes: list[Any]) -> None:
         """Take notes of other processes; they are read between two claims, never during one."""
-        self._notes.extend(notes)
-        self.wake()
+        if self._capsules and not self._draining:  # Else nobody reads them.
+            self._notes.extend(notes)
+            self.wake()
 
     def catch_up(self) -> None:
         """Look at everything once: notifications may have been missed."""
-        self._notes.append(["look"])
-        self.wake()
+        self.hear([["look"]])
 
     def drain(self) -> None:
         """Stop claiming and hand the buffers back; `drained` says when."""
@@ -164,8 +164,6 @@ class Consumer(ConnectedLoop):
 
     def work(self) -> float:
         """Do one round."""
-        if self._draining or not self._capsules:
-            self._notes.clear()  # They tell where to claim.
         if self._draining:
             if not self.drained:
                 self._hand_back([delivery for capsule in self._capsules for delivery in capsule.threads.take_back()])

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 from django.db import OperationalError, connection
 
-from django_pgbus.insights import sql, sweeps
+from django_pgbus.insights import sweeps
 from django_pgbus.insights.recording import Tally, Verdict
 from django_pgbus.insights.stats import Window, overall, totals
 from django_pgbus.models import RunCount
@@ -100,7 +100,7 @@ def test_a_locked_table_is_not_waited_for_and_nothing_is_lost():
     assert RunCount.objects.values_list("succeeded", "failed").get() == (1, 1)
 
 
-@pytest.mark.parametrize("statement", ["WAIT_AT_MOST", "COUNT"])
+@pytest.mark.parametrize("statement", ["postgres.sql.WAIT_AT_MOST", "insights.sql.COUNT"])
 def test_what_certainly_was_not_written_is_kept(statement, monkeypatch):
     tally = a_tally()
 
@@ -111,7 +111,7 @@ def test_what_certainly_was_not_written_is_kept(statement, monkeypatch):
         count = tuples
 
     with monkeypatch.context() as patched:
-        patched.setattr(sql, statement, Lost())
+        patched.setattr(f"django_pgbus.{statement}", Lost())
         with pytest.raises(OperationalError):
             tally.write()
     assert len(tally) == 1
