@@ -27,6 +27,8 @@ LOOK = 0.1  # seconds between two looks at the queue; more where a look takes lo
 LONGEST = 0.4  # not so much that kills come late
 PATIENCE = 90  # seconds without any progress before the demonstration gives up
 KILL_AT = 1 / 3
+# Of the work. On a slow machine a process would else be killed before it has done anything, and so would each after it.
+BETWEEN_KILLS = 1 / 100
 RECOUNT_AT = 1 / 5  # while orders are still being written
 
 
@@ -112,6 +114,7 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
     groups = [streams.TOTALS]
     repeated: int | None = None
     moved = killed = time.monotonic()
+    share_at_kill = 0.0
     batch, report = Batch.get(imported.batch), None
     while to_come:
         before, began = to_come, time.monotonic()
@@ -136,10 +139,9 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
             progress.say(f"Nothing has moved for {PATIENCE} s. Open jobs: {open_jobs()}")
             progress.say(f"The readers of the ledger are {streams.behind(groups):,} positions behind.")
             break
-        # Who is killed as soon as it is there gets nothing done, and its supervisor waits ever longer to start the next.
-        is_time = to_come and moved > killed and _is_time_to_kill(plan, share, workers.killed, now - killed)
-        if is_time and (victim := workers.kill_one(after=plan.kill_every or 0.0)):
-            killed = now
+        is_time = _is_time_to_kill(plan, share, workers.killed, now - killed, share - share_at_kill)
+        if to_come and is_time and (victim := workers.kill_one()):
+            killed, share_at_kill = now, share
             progress.say(f"{victim}, at {share:.0%}")
         if report is None and (report := reports.arrived(batch)):
             progress.say(f"The import has ended, its report is mailed, at {share:.0%}: {report}")
@@ -149,10 +151,10 @@ def watch(plan: Plan, workers: Workers, imported: Imported, progress: Progress) 
     return repeated or 0
 
 
-def _is_time_to_kill(plan: Plan, share: float, killed: int, since: float) -> bool:
+def _is_time_to_kill(plan: Plan, share: float, killed: int, since: float, done_since: float) -> bool:
     if plan.kill_every is None:
         return share >= KILL_AT and not killed
-    return since >= plan.kill_every and share > 0
+    return since >= plan.kill_every and done_since >= BETWEEN_KILLS
 
 
 def tell(closing: Closing, progress: Progress) -> None:

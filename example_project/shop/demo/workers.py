@@ -7,10 +7,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from datetime import timedelta
 from pathlib import Path
-
-from django.db.models.functions import Now
 
 from django_pgbus.conf import EVERYTHING
 from django_pgbus.models import Worker
@@ -54,9 +51,9 @@ class Workers:
         self._options[number] = options
         self._start(number)
 
-    def kill_one(self, *, after: float = 0.0) -> str | None:
-        """Kill -9 the process that has worked longest; return what was killed, or None if none has `after` seconds."""
-        pid = next(self._working(after), None)
+    def kill_one(self) -> str | None:
+        """Kill -9 the process that has worked longest; return what was killed, or None if none works yet."""
+        pid = next(self._working(), None)
         if pid is None:
             return None
         self._asked_for.add(pid)
@@ -110,10 +107,9 @@ class Workers:
             process.kill()
             return process.wait()
 
-    def _working(self, seconds: float) -> Iterator[int]:
+    def _working(self) -> Iterator[int]:
         ours = {process.pid for process in self._supervisors.values()}
-        old = Worker.objects.filter(started_at__lte=Now() - timedelta(seconds=seconds))
-        known = old.exclude(pid__in=self._asked_for).order_by("started_at").values_list("pid", flat=True)
+        known = Worker.objects.exclude(pid__in=self._asked_for).order_by("started_at").values_list("pid", flat=True)
         return (pid for pid in known if pid in ours or parent_of(pid) in ours)
 
     def _log(self, number: int) -> Path:
