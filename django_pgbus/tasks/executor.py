@@ -12,11 +12,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextvars import Context
 from dataclasses import dataclass
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from asgiref.sync import sync_to_async
 from django.db import OperationalError, transaction
@@ -24,13 +26,16 @@ from django.db import OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout
+from django_pgbus.postgres.leftovers import as_it_was
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import backoff, batch, constraints, lifecycle, tracing
+from django_pgbus.tasks import backoff, batch, constraints, lifecycle, sync_calls, tracing
 from django_pgbus.tasks.failures import path_of, readable
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.tasks.runnable import Call, Runnable, load
 from django_pgbus.tasks.watch import Watch
+
+T = TypeVar("T")
 
 CONFLICT_TRIES: Final = 3
 NOT_NOW: Final = 5.0  # seconds until a job is tried again that could not be started, through no fault of its own
@@ -175,17 +180,25 @@ class Executor:
         runnable, call = run.runnable, run.call
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
+        calls = sync_calls.noted()
+        with self._stuck_after(run, timeout):
+            try:
+                return await _within(timeout, runnable.func(*positional, **call.kwargs))
+            except BaseException:
+                if calls:
+                    await _in_peace(sync_calls.ended(calls))
+                raise
+
+    @contextlib.contextmanager
+    def _stuck_after(self, run: Run, timeout: float | None) -> Iterator[None]:
+        """Let the process end if the block, in which nothing can be raised, goes on past the hard limit."""
         if timeout is None:
-            return await runnable.func(*positional, **call.kwargs)
+            yield
+            return
         self._watch.await_end(run.delivery, timeout)
         self._armed()
         try:
-            async with asyncio.timeout(timeout) as scope:
-                return await runnable.func(*positional, **call.kwargs)
-        except TimeoutError as error:
-            if scope.expired():
-                raise _timed_out(timeout) from error
-            raise
+            yield
         finally:
             self._watch.ended(run.delivery)
 
@@ -194,20 +207,29 @@ class Executor:
         Call the function and settle its message in one transaction: its effects happen exactly once, or not at all.
 
         A conflict rolls back and runs again without costing an attempt. After a lost connection the outcome is
-        looked up and the function never run blindly again.
+        looked up and the function never run blindly again. What fails after the commit takes nothing back.
         """
         for tries in range(1, CONFLICT_TRIES + 1):
+            committed = threading.Event()
             try:
-                with transaction.atomic(using=database()):
-                    value = self._call(run)
+                with contextlib.ExitStack() as hooks, transaction.atomic(using=database()):
+                    transaction.on_commit(partial(self._committed, run, committed, hooks), using=database())
+                    with as_it_was(database()):
+                        value = self._call(run)
                     encoded = run.runnable.encoded(value)
                     ended = time.monotonic()
                     success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
                     if not lifecycle.succeed([success], ended):
                         raise TaskSuperseded("Another delivery took over; this transaction is rolled back.")
                     run.delivery.ended = True  # A beat that finds it gone has not lost it.
-            except OperationalError as error:
+            except BaseException as error:
+                if committed.is_set():
+                    announce(f"on_commit() of {run.delivery.task}", error)
+                    break
+                if not isinstance(error, OperationalError):
+                    raise
                 if is_conflict(error) and tries < CONFLICT_TRIES:
+                    self._begin_anew(run)
                     continue
                 if is_connection_loss(error) and self._settled_before(run):
                     break
@@ -215,6 +237,18 @@ class Executor:
             break
         _say(run.runnable.succeeds, run.call, value)
         return Done(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+
+    def _committed(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
+        """Be the first hook of the commit; those of the function, which follow, get as much time as it had."""
+        committed.set()
+        hooks.enter_context(self._stuck_after(run, run.runnable.policy.timeout))
+
+    def _begin_anew(self, run: Run) -> None:
+        """Read the message once more: a rollback does not take back what the function did to its arguments."""
+        run.delivery.ended = False
+        run.call.subject = None
+        run.runnable.open(run.call, self._worker)
+        run.runnable.enter(run.call)
 
     @staticmethod
     def _settled_before(run: Run) -> bool:
@@ -461,7 +495,7 @@ async def _asay(saying: Awaitable[None]) -> None:
         await sync_to_async(announce)(signals.RECEIVER, left)  # Who hears of it may use the database.
 
 
-async def _in_peace(call: Awaitable[Outcome]) -> Outcome:
+async def _in_peace(call: Awaitable[T]) -> T:
     """Await to the end, however often this is cancelled."""
     pending = asyncio.ensure_future(call)
     while True:
@@ -472,5 +506,13 @@ async def _in_peace(call: Awaitable[Outcome]) -> Outcome:
                 raise
 
 
-def _timed_out(timeout: float | None) -> TaskTimeout:
-    return TaskTimeout(f"The task ran longer than its timeout of {timeout:g} s.")
+async def _within(seconds: float | None, call: Awaitable[T]) -> T:
+    if seconds is None:
+        return await call
+    try:
+        async with asyncio.timeout(seconds) as scope:
+            return await call
+    except TimeoutError as error:
+        if scope.expired():
+            raise TaskTimeout(f"The task ran longer than its timeout of {seconds:g} s.") from error
+        raise

@@ -87,6 +87,8 @@ class Completer(ConnectedLoop):
         finally:
             self._busy = False
         self._first = time.monotonic()
+        if self._outcomes and self._counter.hurries:  # The one write that is waited for is to count these too.
+            return 0.0
         wait = self._counter.write_if_due()
         return 0.0 if self._outcomes else wait
 
@@ -140,6 +142,11 @@ class Completer(ConnectedLoop):
     ) -> None:
         if not mine:
             return
+        # What is written is told by id: another delivery of the same message is settled apart.
+        last = {outcome.delivery.id: outcome for outcome in mine}
+        if len(last) < len(mine):
+            self._write(kind, [one for one in mine if last[one.delivery.id] is not one], settle, otherwise)
+            mine = list(last.values())
         try:
             written = settle(mine, time.monotonic())
         except Exception as error:

@@ -44,8 +44,12 @@ def _note_connected(*, connection: Any, **kwargs: Any) -> None:
 connection_created.connect(_note_connected, dispatch_uid="pgbus.hygiene")
 
 
-def tidy(*, idle: bool) -> None:
-    """Leave this thread's connections as a fresh request would find them."""
+def tidy(*, idle: bool, in_use: bool = False) -> None:
+    """
+    Leave this thread's connections as a fresh request would find them.
+
+    `in_use`: async jobs that share them are still running, perhaps over a cursor; only what is broken is closed then.
+    """
     if idle:
         _mine.find()
     for connection in list(_mine.found.values()):
@@ -56,6 +60,8 @@ def tidy(*, idle: bool) -> None:
         if is_left_open(connection) or (not idle and _was_ended(connection)):
             abandon(connection)
             _mine.find()
+        elif in_use:
+            _close_if_broken(connection)
         elif connection.connection is not None:
             _refresh(connection, idle=idle)
 
@@ -74,3 +80,10 @@ def _refresh(connection: Any, *, idle: bool) -> None:
     connection.health_check_done = False
     if settings["CONN_MAX_AGE"] != 0 or connection.errors_occurred or idle or settings["OPTIONS"].get("pool"):
         connection.close_if_unusable_or_obsolete()
+
+
+def _close_if_broken(connection: Any) -> None:
+    connection.health_check_done = False
+    if connection.errors_occurred and not connection.is_usable():
+        connection.close()
+    connection.errors_occurred = False

@@ -25,3 +25,17 @@ def effect(value: int) -> int:
 def loose_effect(value: int) -> None:
     calls.append(value)
     execute("INSERT INTO pgbus_test_effects VALUES (%s)", [value])
+
+
+@task(transactional=True)
+def empties(values: list[int]) -> None:
+    calls.append(list(values))
+    while values:
+        execute("INSERT INTO pgbus_test_effects VALUES (%s)", [values.pop()])
+    for step in on_call:
+        step(len(calls))
+
+
+@task(transactional=True, timeout=60)
+def effect_in_time(value: int) -> None:
+    effect.func(value)

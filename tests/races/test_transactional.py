@@ -7,12 +7,14 @@ from django.db import connection, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.utils import OperationalError
 
+from django_pgbus import signals
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.executor import Done, Executor, Superseded
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff
 from django_pgbus.tasks.watch import Watch
+from tests.events.test_publishing import heard
 from tests.line import COMMITTED, LEASE, claim_one, fail, hand_back, holding, lapse, leased_for, release, state, succeed
 from tests.races import effects
 from tests.sessions import PATIENCE, execute, sessions, strict_session
@@ -138,6 +140,40 @@ def test_a_conflict_runs_again_and_costs_no_attempt(job, code):
     assert type(run(delivery)) is Done
     assert (effects.calls, values()) == ([7, 7, 7], [7])
     assert Archived.objects.get(id=id).attempts == 1
+
+
+@pytest.mark.proves("effects-exactly-once")
+def test_after_a_conflict_it_gets_its_arguments_as_they_were_enqueued():
+    effects.empties.enqueue([1, 2, 3])
+    effects.on_call.append(raises("40P01", times=1))
+    assert type(run(claim_one())) is Done
+    assert values() == [1, 2, 3]
+
+
+@pytest.mark.parametrize("hook", [lambda: 1 / 0, lambda: raises("40P01", times=1)(1)], ids=["an error", "a conflict"])
+def test_a_hook_that_fails_after_the_commit_changes_nothing(job, hook):
+    id, delivery = job
+    effects.on_call.append(lambda call: transaction.on_commit(hook))
+    said, _kept = heard(signals.loop_failed)
+    assert type(run(delivery)) is Done
+    assert (effects.calls, values(), state(id)) == ([7], [7], "succeeded")
+    assert [one["part"] for one in said] == ["on_commit() of tests.races.effects.effect"]
+
+
+def test_a_hook_that_outlasts_the_hard_limit_is_stuck():
+    effects.effect_in_time.enqueue(7)
+    delivery, watch, stuck = claim_one(), Watch(), []
+    effects.on_call.append(lambda call: transaction.on_commit(lambda: stuck.extend(watch.interrupt(float("inf")))))
+    Executor(worker="w", watch=watch).prepare(delivery).sync()
+    assert (stuck, watch.interrupt(float("inf"))) == ([delivery], [])
+
+
+def test_a_function_that_leaves_a_block_open_has_failed(job):
+    effects.on_call.append(lambda call: transaction.atomic().__enter__())
+    outcome = run(job[1])
+    assert type(outcome) is PutOff
+    assert "left a transaction open" in outcome.error
+    assert (connection.in_atomic_block, values()) == (False, [])
 
 
 def test_a_conflict_that_does_not_end_is_a_failed_attempt(job):

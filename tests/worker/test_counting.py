@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from unittest import mock
 
 import pytest
 from django.db import ProgrammingError
@@ -14,13 +15,14 @@ from django_pgbus.models import RunCount
 from django_pgbus.tasks.executor import Done, HandBack, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.worker import counting
+from django_pgbus.worker.completer import Completer
 from django_pgbus.worker.counting import Counter, verdict_of
 from django_pgbus.worker.endings import Ending
 from django_pgbus.worker.ledger import Holding, TimedOut
 from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairs
 from tests import eventful, jobs
 from tests.insights.rows import NUMBERS, a_delivery
-from tests.line import COMMITTED, claim_one, put
+from tests.line import COMMITTED, claim, claim_one, hand_back, put
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, until
 
@@ -239,3 +241,30 @@ def test_without_its_table_a_worker_works_on():
     finally:
         execute("ALTER TABLE pgbus_run_counts_later RENAME TO pgbus_run_counts")
     assert jobs.calls == [1]
+
+
+def settled(*deliveries):
+    """Let a completer that is to end write that they succeeded."""
+    completer = Completer(mock.MagicMock(), mock.MagicMock(), lambda: None)
+    for delivery in deliveries:
+        completer.put(Success(delivery=delivery, result="null", ran_for=0.1, ended=0.0))
+    completer._counter.hurries = True
+    while completer:
+        completer._first = 0.0
+        completer.work()
+
+
+def test_of_two_deliveries_of_a_message_that_end_together_one_has_succeeded():
+    put()
+    old = claim_one()
+    hand_back(old)
+    settled(old, claim_one())
+    assert numbers(overall(HOUR)) == {"succeeded": 1, "superseded": 1}
+
+
+def test_a_process_that_ends_counts_all_its_batches(monkeypatch):
+    monkeypatch.setattr("django_pgbus.worker.completer.BATCH", 2)
+    for _ in range(3):
+        put()
+    settled(*claim())
+    assert numbers(overall(HOUR)) == {"succeeded": 3}

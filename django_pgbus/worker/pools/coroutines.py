@@ -9,16 +9,20 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import Context
 from typing import Any, Final
+from weakref import WeakSet
 
 from asgiref.sync import sync_to_async
 from django.db import connections
 
 from django_pgbus.postgres.leftovers import is_left_open
 from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import sync_calls
 from django_pgbus.tasks.executor import announce
 from django_pgbus.worker.hygiene import tidy
 
 TIDY_EVERY: Final = 1.0  # seconds, under a load that never ends
+
+_pools: Final[WeakSet[CoroutinePool]] = WeakSet()  # All of a process share asgiref's thread, and so its connections.
 
 
 class CoroutinePool:
@@ -45,6 +49,7 @@ class CoroutinePool:
         self.pending = 0
         self._tidied = 0.0
         self._connections: Sequence[Any] = ()  # of asgiref's thread, in which sync calls of async code run
+        _pools.add(self)
 
     def put(self, delivery: Delivery, prepared: Any) -> None:
         """Start one, from any thread; raises, and nothing has changed, if the system refuses the loop or its thread."""
@@ -81,6 +86,7 @@ class CoroutinePool:
         with self._lock:
             if self._loop is None:
                 loop = asyncio.new_event_loop()
+                sync_calls.track(loop)
                 name = f"pgbus-{self._name}-async"
                 try:
                     threading.Thread(target=self._go_on, args=[loop], name=name, daemon=True).start()
@@ -135,5 +141,6 @@ class CoroutinePool:
                     await sync_to_async(self._tidy)()
 
     def _tidy(self) -> None:
-        tidy(idle=not self._tasks)
+        in_use = any(pool._tasks and not pool._stopped for pool in list(_pools))
+        tidy(idle=not in_use, in_use=in_use)
         self._connections = connections.all()

@@ -120,7 +120,7 @@ class ThreadPool:
             try:
                 delivery = take()
             except IndexError:
-                tidy(idle=True)
+                _tidy(idle=True)
                 with self._lock:
                     if self._buffer:  # It came while this thread tidied up.
                         continue
@@ -131,10 +131,17 @@ class ThreadPool:
                 self._calls.get()
                 continue
             self.taken += 1
-            tidy(idle=False)
+            _tidy(idle=False)
             running(number, delivery.id)
             try:
                 run(delivery)
             except BaseException as error:  # The next delivery needs this thread, and nobody would make another.
                 announce("thread of a pool", error)
             running(number, 0)
+
+
+def _tidy(*, idle: bool) -> None:
+    try:
+        tidy(idle=idle)
+    except Exception as error:  # Else the thread would end while it counts as busy, and its delivery be held for ever.
+        announce("tidying of connections", error)

@@ -1,0 +1,111 @@
+"""What async jobs give to asgiref's one thread: it goes on when they are cancelled, and they share its connection."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+
+import pytest
+from asgiref.sync import sync_to_async
+from django.contrib.auth.models import Group
+from django.db import ProgrammingError, connections
+
+from django_pgbus import task
+from django_pgbus.tasks import sync_calls
+from django_pgbus.tasks.executor import HandBack
+from tests.line import state
+from tests.running import a_worker
+from tests.sessions import PATIENCE, execute, until
+from tests.worker.test_coroutines import delivery, outcomes, pool, put  # noqa: F401
+
+inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
+
+
+@pytest.fixture(autouse=True)
+def _fresh(monkeypatch):
+    for event in (inside, gate, awaited):
+        event.clear()
+    ended = sync_calls.ended
+    monkeypatch.setattr(sync_calls, "ended", lambda calls: awaited.set() or ended(calls))
+    yield
+    gate.set()
+    asyncio.run(sync_to_async(connections.close_all)())
+
+
+def waits():
+    inside.set()
+    gate.wait(PATIENCE)
+
+
+@task
+async def blocks(number):
+    await sync_to_async(waits)()
+
+
+@task(timeout=0.05)
+async def blocks_for_too_long(number):
+    await sync_to_async(waits)()
+
+
+def started(pool, name):  # noqa: F811
+    job = delivery()
+    job.task = f"{__name__}.{name}"
+    put(pool, job)
+    return job
+
+
+def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):  # noqa: F811
+    job = started(pool, "blocks")
+    assert inside.wait(PATIENCE)
+    job.hand_back = True
+    pool.cancel(job)
+    until(lambda: outcomes or awaited.is_set())
+    assert outcomes == []
+    gate.set()
+    until(lambda: not asyncio.all_tasks(pool._loop))
+    assert type(outcomes[0]) is HandBack
+
+
+def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_behind_it_is_not(pool, outcomes):  # noqa: F811
+    watch = pool.executor._watch
+    stuck = started(pool, "blocks_for_too_long")
+    assert inside.wait(PATIENCE)
+    assert awaited.wait(PATIENCE)
+    behind = started(pool, "blocks_for_too_long")
+    until(lambda: behind in pool._tasks)
+    began = time.monotonic()
+    until(lambda: time.monotonic() > began + 0.1 and watch.interrupt(float("inf")) == [stuck])
+    gate.set()
+    until(lambda: not asyncio.all_tasks(pool._loop))
+    assert ["TaskTimeout" in outcome.error for outcome in outcomes] == [True, True]
+    assert watch.interrupt(float("inf")) == []
+
+
+@task(max_attempts=1)
+async def iterates():
+    async for _ in Group.objects.aiterator(chunk_size=1):
+        inside.set()
+        await asyncio.to_thread(gate.wait, PATIENCE)
+
+
+@task
+async def meets_an_error():
+    with pytest.raises(ProgrammingError):
+        await sync_to_async(execute)("SELECT nothing")
+
+
+@pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])
+@pytest.mark.parametrize("queues", ["*", "default: 2; mail: 2"])
+def test_the_end_of_one_leaves_the_connection_to_those_that_still_run(queues, monkeypatch):
+    monkeypatch.setattr("django_pgbus.worker.pools.coroutines.TIDY_EVERY", 0.0)
+    Group.objects.bulk_create(Group(name=str(number)) for number in range(3))
+    id = int(iterates.enqueue().id)
+    with a_worker(queues):
+        assert inside.wait(PATIENCE)
+        for _ in range(2):  # The second comes after the tidying of the first.
+            other = int(meets_an_error.using(queue_name="mail").enqueue().id)
+            until(lambda: state(other) == "succeeded")  # noqa: B023
+        gate.set()
+        until(lambda: state(id) != "running")
+    assert state(id) == "succeeded"
