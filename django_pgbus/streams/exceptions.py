@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.streams import sql
-from django_pgbus.streams.leases import GroupId, Row
+from django_pgbus.streams.leases import Failure, GroupId, Row, columns
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -25,6 +25,12 @@ class Alone:
     row: Row | None  # None: the log does not have it any more
     confirmed_at: float = 0.0
     superseded: bool = False
+    backlog: dict[int, int] = field(default_factory=dict)  # ids by position of those that run with it, itself included
+
+    @property
+    def is_lost(self) -> bool:
+        """Return whether another may have it."""
+        return self.superseded
 
 
 def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[Alone]:
@@ -54,6 +60,41 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> lis
     return alone
 
 
+def is_its_turn(alone: Alone) -> bool:
+    """
+    Return whether no other entry of its key may be running; False too if the lease was lost.
+
+    Only a redrive lets two be claimed. Locks: stream_exceptions.
+    """
+    if alone.key is None:
+        return True
+    return sql.IS_ITS_TURN.tuples(group=alone.group.id, id=alone.id, token=alone.token) == [(True,)]
+
+
+def gather_backlog(alone: Alone, limit: int) -> list[Row]:
+    """
+    Hold what has only waited behind an entry too, `limit` in all at most; return all of them, or none if it is alone.
+
+    Locks: stream_exceptions.
+    """
+    if alone.key is None or alone.attempts > 1 or limit < 2:
+        return []
+    found = sql.GATHER_BACKLOG.tuples(group=alone.group.id, key=alone.key, id=alone.id, token=alone.token, limit=limit)
+    alone.backlog = dict(sorted(found))
+    return sql.READ_POSITIONS.of(alone.group.stream).tuples(positions=list(alone.backlog)) if found else []
+
+
+def end_backlog(alone: Alone, upto: int, failures: Sequence[Failure]) -> bool:
+    """
+    Forget what was handled of a backlog: all up to a position but for `failures`. Return False if its lease was lost.
+
+    Locks: stream_exceptions.
+    """
+    not_begun = [Failure(position=position, attempts=0, delay=0.0) for position in alone.backlog if position > upto]
+    staying = columns([*failures, *not_begun])
+    return sql.END_BACKLOG.tuples(ids=list(alone.backlog.values()), token=alone.token, **staying) != [(0,)]
+
+
 def begin(alone: Alone) -> bool:
     """
     Count the attempt that begins now; return False if the lease was lost.
@@ -78,11 +119,11 @@ def put_off(alone: Alone, delay: float, *, exception: str, traceback: str) -> bo
     )
 
 
-def hand_back(alone: Alone) -> bool:
-    """Let it be tried by another, as if it had not been claimed. Locks: stream_exceptions."""
+def hand_back(alone: Alone, delay: float = 0.0) -> bool:
+    """Let it be tried by another, in `delay` seconds, as if it had not been claimed. Locks: stream_exceptions."""
     return bool(
         sql.EXCEPTION_FAILED.count(
-            id=alone.id, token=alone.token, delay=0.0, exception="", traceback="", uncounted=True
+            id=alone.id, token=alone.token, delay=delay, exception="", traceback="", uncounted=True
         )
     )
 

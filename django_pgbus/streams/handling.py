@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import threading
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -41,6 +42,8 @@ from django_pgbus.tasks.sensitive import secrets_in
 CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of another one
 STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
 PATIENCE: Final = 2.0  # seconds that a range waits for keys of a lower one; then its entries wait on their own
+NOT_ITS_TURN: Final = 0.25  # seconds until an entry asks again whether another of its key runs
+LONGEST_BACKLOG: Final = 500  # entries of one run: the statement that ends it finds each that stays by searching
 
 
 class Surroundings(Protocol):
@@ -73,16 +76,22 @@ class Handled:
 
 
 class _Range:
-    """One range and its handler."""
+    """Entries that are held together, and their handler: a range, or the backlog of a key."""
 
     def __init__(
-        self, consumer: Consumer, held: Range, around: Surroundings, known_keys: dict[int, str | None]
+        self,
+        consumer: Consumer,
+        held: Range | Alone,
+        rows: Sequence[Row],
+        around: Surroundings,
+        known_keys: dict[int, str | None],
     ) -> None:
         self.consumer = consumer
         self.held = held
         self.around = around
         self.keys = known_keys
-        self.rows = {row[0]: row for row in held.rows}
+        self.rows = {row[0]: row for row in rows}
+        self.low, self.high = (held.low, held.high) if isinstance(held, Range) else (rows[0][0] - 1, rows[-1][0])
         self.failures: dict[int, Failure] = {}
         self.failed_keys: set[str] = set()
         self.handled = 0
@@ -91,9 +100,17 @@ class _Range:
     # --- what became of it ----------------------------------------------------------------------------
 
     def result(self, **more: Any) -> Handled:
-        upto = self.held.high if self.stopped_at is None else self.stopped_at - 1
+        upto = self.high if self.stopped_at is None else self.stopped_at - 1
         failures = [self.failures[position] for position in sorted(self.failures) if position <= upto]
         return Handled(upto=upto, failures=failures, entries=self.handled, **more)
+
+    def end(self, result: Handled) -> bool:
+        """Enter what became of it; return False if its lease was lost."""
+        if isinstance(self.held, Alone):
+            return exceptions.end_backlog(self.held, result.upto, result.failures)
+        if self.stopped_at is None:
+            return leases.commit(self.held.token, result.failures)
+        return leases.hand_back(self.held.token, result.upto, result.failures)
 
     def forget(self) -> None:
         """Begin anew: a transaction was rolled back."""
@@ -132,12 +149,16 @@ class _Range:
     def entries(self) -> list[Entry]:
         """Return the entries that can be read; what cannot has failed."""
         readable_ones = []
-        for row in self.held.rows:
+        for row in self.rows.values():
             try:
                 readable_ones.append(entry_of(self.consumer.stream, row))
             except Exception as error:
                 self.fail(Entry(self.consumer.stream, row[0], None, row[1]), error)
         return readable_ones
+
+    def anew(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Return them as they are stored: a run that failed may have changed their payloads."""
+        return [entry_of(self.consumer.stream, self.rows[entry.position]) for entry in entries]
 
     def one_by_one(self, entries: Sequence[Entry], *, savepoints: bool = False) -> None:
         away = False  # Without the database each of the others would fail as well: another range begins with them.
@@ -193,7 +214,7 @@ class _Range:
         except TaskSuperseded as error:
             raise LeaseLost from error
         except BaseException:
-            self.one_by_one(entries)
+            self.one_by_one(self.anew(entries))
         else:
             self.handled += len(entries)
         return None
@@ -204,7 +225,7 @@ def handle(
     consumer: Consumer, held: Range, around: Surroundings, known_keys: dict[int, str | None] | None = None
 ) -> Handled:
     """Run the handler over a range and return what became of it; `known_keys` are its entries' keys, if it has one."""
-    run = _Range(consumer, held, around, known_keys or {})
+    run = _Range(consumer, held, held.rows, around, known_keys or {})
     try:
         entries = run.entries()
         if consumer.transactional:
@@ -224,7 +245,7 @@ def _in_order(run: _Range, entries: list[Entry]) -> None:
     rest = entries
     deadline = time.monotonic() + PATIENCE
     while rest:
-        blocked = keys.blocked(run.held.group, run.held.low, _keys_of(run, rest))
+        blocked = keys.blocked(run.held.group, run.low, _keys_of(run, rest))
         over = time.monotonic() > deadline
         now, later = [], []
         for entry in rest:
@@ -261,7 +282,7 @@ def _free(run: _Range, entries: list[Entry]) -> list[Entry]:
         return entries
     deadline = time.monotonic() + PATIENCE
     while True:
-        blocked = keys.blocked(run.held.group, run.held.low, _keys_of(run, entries))
+        blocked = keys.blocked(run.held.group, run.low, _keys_of(run, entries))
         if not blocked.by_range or time.monotonic() > deadline or not run.around.wait():
             break
     for entry in entries:
@@ -278,10 +299,11 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
     while True:
         run.forget()
         run.failures.update(before)
-        session = settled = None
+        session, committed = None, threading.Event()
         try:
             with transaction.atomic(using=database()):
                 session = connections[database()].connection
+                transaction.on_commit(committed.set, using=database())
                 if entries and (alone or run.consumer.batch_size is None):
                     run.one_by_one(entries, savepoints=alone)
                 elif entries and run.around.stopping():
@@ -291,27 +313,21 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
                         call(run.consumer, batch, run.held, run.around)
                     run.handled = len(entries)
                 result = run.result(ended=True)
-                if run.stopped_at is None:
-                    ended = leases.commit(run.held.token, result.failures)
-                else:
-                    ended = leases.hand_back(run.held.token, result.upto, result.failures)
-                if not ended:
+                if not run.end(result):
                     raise LeaseLost
-                settled = result
             return result
         except TaskSuperseded as error:
             raise LeaseLost from error
         except LeaseLost:
             raise
         except BaseException as error:
+            if committed.is_set():
+                announce(f"on_commit() of {run.consumer.path}", error)
+                return result
             if _is_lost(error, session):
                 connections[database()].close()
-                return Handled(upto=run.held.low, unknown=True)
-            if settled is not None and not leases.is_held(
-                run.held.token
-            ):  # It is committed: an on_commit() has failed.
-                announce(f"on_commit() of {run.consumer.path}", error)
-                return settled
+                return Handled(upto=run.low, unknown=True)
+            entries = run.anew(entries)
             if is_conflict(error) and conflicts < CONFLICTS:
                 conflicts += 1
                 continue
@@ -321,11 +337,13 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
 
 
 @traced
-def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str:
+def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str | Handled:
     """
     Run the handler over one entry on its own, enter what became of it, and return that.
 
-    One of "done", "put off", "dead", "lost" and "unknown" (the connection was lost with the commit).
+    One of "done", "put off", "dead", "waits" (for another of its key), "lost" and "unknown" (the connection was lost with
+    the commit). One that has only waited takes along those behind it, which are handled as a range is: one by one, a busy
+    key would never catch up.
     """
     if alone.row is None:
         return _give_up(
@@ -333,21 +351,44 @@ def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str:
         )
     if alone.attempts > consumer.attempts:  # Its last run was counted when it began, and not heard of again.
         return _give_up(consumer, alone, None)
+    if not exceptions.is_its_turn(alone):
+        return "waits" if exceptions.hand_back(alone, NOT_ITS_TURN) else "lost"
+    rows = exceptions.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
+    if rows and len(rows) == len(
+        alone.backlog
+    ):  # Else retention has dropped some: they lapse, and are tried one by one.
+        return _handle_backlog(_Range(consumer, alone, rows, around, dict.fromkeys(alone.backlog, alone.key)))
+    return _handle_one(consumer, alone, alone.row, around)
+
+
+def _handle_backlog(run: _Range) -> Handled:
+    try:
+        entries = run.entries()
+        if run.consumer.transactional:
+            return _transactional(run, entries)
+        run.all_at_once(entries)
+        if not run.end(result := run.result(ended=True)):
+            raise LeaseLost
+    except LeaseLost:
+        return Handled(upto=run.low, lost=True)
+    return result
+
+
+def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings) -> str:
     if not exceptions.begin(alone):
         return "lost"
     try:
-        entry = entry_of(consumer.stream, alone.row, alone.attempts)
+        entry = entry_of(consumer.stream, row, alone.attempts)
     except Exception as error:
-        return _failed(
-            consumer, alone, Entry(consumer.stream, alone.position, None, alone.row[1], alone.attempts), error
-        )
-    session = None
+        return _failed(consumer, alone, Entry(consumer.stream, alone.position, None, row[1], alone.attempts), error)
+    session, committed = None, threading.Event()
     try:
         if not consumer.transactional:
             call(consumer, [entry], alone, around)
             return "done" if exceptions.done(alone) else "lost"
         with transaction.atomic(using=database()):
             session = connections[database()].connection
+            transaction.on_commit(committed.set, using=database())
             call(consumer, [entry], alone, around)
             if not exceptions.done(alone):
                 raise LeaseLost
@@ -355,6 +396,9 @@ def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str:
     except (LeaseLost, TaskSuperseded):
         return "lost"
     except BaseException as error:
+        if committed.is_set():
+            announce(f"on_commit() of {consumer.path}", error)
+            return "done"
         if consumer.transactional and _is_lost(error, session):
             connections[database()].close()
             return "unknown"

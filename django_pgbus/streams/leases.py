@@ -168,11 +168,6 @@ def find(group: GroupId, token: uuid.UUID) -> Range | None:
     return _read(group, token, sql.FIND_LEASE.tuples(token=token))
 
 
-def is_held(token: uuid.UUID) -> bool:
-    """Return whether a range is there under this token."""
-    return bool(sql.STILL_HELD.tuples(tokens=[token], ids=[]))
-
-
 def begin_again(group: GroupId, token: uuid.UUID) -> Range | None:
     """
     Return a range whose end was not answered, counted as claimed again, or None if it has ended.
@@ -196,7 +191,7 @@ def commit(token: uuid.UUID, failures: Sequence[Failure] = ()) -> bool:
 
     Runs in the caller's transaction, if there is one. Locks: stream_leases, stream_keys.
     """
-    return bool(sql.COMMIT.tuples(token=token, **_columns(failures)))
+    return bool(sql.COMMIT.tuples(token=token, **columns(failures)))
 
 
 def hand_back(token: uuid.UUID, low: int, failures: Sequence[Failure] = ()) -> bool:
@@ -205,7 +200,7 @@ def hand_back(token: uuid.UUID, low: int, failures: Sequence[Failure] = ()) -> b
 
     Locks: stream_leases.
     """
-    return bool(sql.HAND_BACK.tuples(token=token, low=low, **_columns(failures)))
+    return bool(sql.HAND_BACK.tuples(token=token, low=low, **columns(failures)))
 
 
 def take_apart(held: Range, keys: dict[int, str], reason: str) -> int:
@@ -247,7 +242,8 @@ def renew(tokens: Collection[uuid.UUID], exceptions: dict[int, uuid.UUID], lease
     return wanted - there
 
 
-def _columns(failures: Sequence[Failure]) -> dict[str, Any]:
+def columns(failures: Sequence[Failure]) -> dict[str, Any]:
+    """Return failures as the arrays that the statements take."""
     return {
         "positions": [failure.position for failure in failures],
         "attempts": [failure.attempts for failure in failures],

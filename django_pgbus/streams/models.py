@@ -169,6 +169,10 @@ class EntryException(models.Model):
     # Copied when the entry becomes a dead letter: from then on it keeps nothing of the log.
     payload = JsonDocument(_("payload"), null=True)
     appended_at = models.DateTimeField(_("appended at"), null=True)
+    # It was among several when their process ended, and may be why: it is tried by itself.
+    suspect = models.BooleanField(db_default=False)
+    # Of one that was redriven: how far the group had claimed by then. Ranges below may be at its key without knowing of it.
+    redriven_behind = models.BigIntegerField(null=True)
 
     class Meta:
         db_table = "pgbus_stream_exceptions"

@@ -15,7 +15,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 H = TypeVar("H", Range, Alone)
 
-ALONE: Final = {"done": "succeeded", "put off": "failed", "dead": "dead", "lost": "superseded"}
+ALONE: Final = {"done": "succeeded", "put off": "failed", "dead": "dead", "lost": "superseded", "waits": "handed_back"}
 
 
 def traced(handle: Callable[Concatenate[Consumer, H, P], R]) -> Callable[Concatenate[Consumer, H, P], R]:

@@ -169,17 +169,20 @@ class _Following:
         handled = handling.handle(self._watched(), held, AROUND, known)
         if not handled.ended and not handled.lost:
             leases.commit(held.token, handled.failures)
-        self.handled += handled.entries
-        failed = [(failure.position, failure.exception) for failure in handled.failures if failure.attempts]
-        self._count(len(held.rows))
-        self._raise(failed)
+        self._note(handled, len(held.rows))
 
     def _handle_alone(self, alone: Alone) -> None:
         outcome = handling.handle_alone(self._watched(), alone, AROUND)
+        if isinstance(outcome, handling.Handled):
+            return self._note(outcome, len(alone.backlog))
         self.handled += outcome == "done"
         self._count(1)
-        if outcome != "done":
-            self._raise([(alone.position, outcome)])
+        return None if outcome in {"done", "waits"} else self._raise([(alone.position, outcome)])
+
+    def _note(self, handled: handling.Handled, entries: int) -> None:
+        self.handled += handled.entries
+        self._count(entries)
+        self._raise([(failure.position, failure.exception) for failure in handled.failures if failure.attempts])
 
     def _watched(self) -> Consumer:
         """Return the consumer with a handler that spares the transaction of the test, and whose errors are kept."""

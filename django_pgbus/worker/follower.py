@@ -38,7 +38,8 @@ BLOCKED: Final = (0.005, 0.25)  # seconds between looks at a hole: a twentieth o
 RARER: Final = 1.25  # intervals between two looks that nothing has asked for
 ALONE: Final = 20  # entries on their own, claimed at once
 SLOW_SEARCH: Final = 0.02  # seconds; one for entries on their own that takes longer has passed over a key's backlog
-SEARCH_RESTS: Final = 10  # times as long as it took
+SEARCH_RESTS: Final = 10  # times as long as it took, but
+LONGEST_SEARCH_REST: Final = 2.0  # seconds at most: it may have waited for somebody's lock
 CHECK: Final = 60.0  # seconds between looks at whether the logs are as they should be
 DECLARE_AGAIN: Final = 15.0
 LONGEST_REST: Final = 15.0  # seconds that a group is left alone whose statements fail
@@ -120,7 +121,9 @@ class Follower(ConnectedLoop):
             return
         sent = time.monotonic()
         ranges = [what.token for what in held if isinstance(what, Range)]
-        alone = {what.id: what.token for what in held if not isinstance(what, Range)}
+        alone = {
+            id: what.token for what in held if not isinstance(what, Range) for id in (what.id, *what.backlog.values())
+        }
         gone = leases.renew(ranges, alone, self._plan.lease)
         for what in held:
             if what.token in gone:
@@ -238,7 +241,7 @@ class Follower(ConnectedLoop):
             if lane.blocked_since is not None and lane.room:
                 shortest, longest = BLOCKED
                 waits.append(min(longest, max(shortest, (now - lane.blocked_since) / 20)))
-            if lane.room and lane.group is not None:
+            if self.may_claim and lane.room and lane.group is not None:
                 waits.append(lane.due_at - now)
         wait = max(0.0, min(waits))
         # The next round looks, whatever it was that it waited for.
@@ -362,11 +365,12 @@ class Follower(ConnectedLoop):
         found = False
         if lane.consumer.route_to is not None:
             return self._route_what_was_claimed(lane) or self._route(lane)
-        if lane.room and lane.due_at <= time.monotonic() and not (lane.hungry and lane.was_alone):
+        ranges_are_next = lane.was_alone and (lane.hungry or lane.lapsed)
+        if lane.room and lane.due_at <= time.monotonic() and not ranges_are_next:
             lane.was_alone = self._claim_alone(lane)  # In turn with ranges, however many fail again and again.
             found |= lane.was_alone
         if lane.room and lane.lapsed:
-            lane.lapsed = False
+            lane.lapsed = lane.was_alone = False
             found |= self._reclaim(lane)
         if lane.room and lane.hungry:
             lane.was_alone = False
@@ -479,22 +483,24 @@ class Follower(ConnectedLoop):
         assert lane.group is not None
         sent = time.monotonic()
         lane.due_at = sent + self._plan.poll
-        freed, lane.freed_keys = lane.freed_keys, set()
-        anew = sent >= lane.searches_at
+        if anew := sent >= lane.searches_at:
+            lane.freed_keys.clear()
         if anew or lane.searched_to:
             after = 0 if anew else lane.searched_to
             found = exceptions.claim(lane.group, after=after, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease)
             lane.searched_to = found[-1].position if len(found) == ALONE else 0
         else:
+            freed, lane.freed_keys = lane.freed_keys, set()
             found = exceptions.claim_next(lane.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
         if not anew:
             lane.due_at = min(lane.due_at, lane.searches_at)
         elif (took := time.monotonic() - sent) > SLOW_SEARCH:
-            lane.searches_at = sent + SEARCH_RESTS * took
+            lane.searches_at = sent + took + min(SEARCH_RESTS * took, LONGEST_SEARCH_REST)
         for alone in found:
             alone.confirmed_at = sent
             lane.put(Job(alone))
-        lane.waits_for_keys = anew and not found
+        if anew or found:
+            lane.waits_for_keys = not found
         if found:
             self.idle = False
             self._next_look = 0.0
@@ -539,7 +545,10 @@ class Follower(ConnectedLoop):
             lane.drop(what)
             if what.key is not None:
                 lane.freed_keys.add(what.key)
-            self.failed += handled in {"put off", "dead"}
+            if isinstance(handled, handling.Handled):
+                self._say_handled(lane, handled, ended.seconds)
+            else:
+                self.failed += handled in {"put off", "dead"}
             self._next_look = 0.0
             self._next_roll = min(self._next_roll, time.monotonic() + ROLL)
             return
@@ -565,6 +574,9 @@ class Follower(ConnectedLoop):
             lane.done.append(what)
             while len(lane.done) > 1:
                 self._free(lane)
+        self._say_handled(lane, handled, ended.seconds)
+
+    def _say_handled(self, lane: Lane, handled: handling.Handled, seconds: float) -> None:
         self._say_failures(lane, handled.failures)
         signals.range_handled.send_robust(
             sender=type(self),
@@ -572,7 +584,7 @@ class Follower(ConnectedLoop):
             group=lane.consumer.group,
             entries=handled.entries,
             failed=len(handled.failures),
-            seconds=ended.seconds,
+            seconds=seconds,
         )
 
     def _say_failures(self, lane: Lane, failures: Sequence[Failure]) -> None:

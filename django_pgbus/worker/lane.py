@@ -189,8 +189,8 @@ class Lane:
             return outcome
         return None
 
-    def _say(self, alone: Alone, outcome: str) -> None:
-        if outcome == "lost":
+    def _say(self, alone: Alone, outcome: Handled | str) -> None:
+        if outcome.lost if isinstance(outcome, Handled) else outcome == "lost":
             signals.range_lost.send_robust(
                 sender=type(self),
                 stream=self.consumer.stream,

@@ -175,8 +175,8 @@ STREAMS: Final = (
         edits=(
             Edit(
                 "streams.handling._transactional",
-                "                if not ended:\n                    raise LeaseLost\n",
-                "",
+                "                if not run.end(result):\n                    raise LeaseLost\n",
+                "                run.end(result)\n",
             ),
         ),
         tests=(

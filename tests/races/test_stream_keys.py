@@ -250,7 +250,7 @@ def test_entries_on_their_own_are_run_in_the_order_of_their_key():
     one.handle(one.claim())
     other.handle(other.claim())
     broken.clear()
-    assert [one.alone() for _ in range(5)] == [[1], [2], [3], [4], []]
+    assert [one.alone() for _ in range(3)] == [[1], [2], []]
     assert seen == [1, 2, 3, 4]
 
 
@@ -312,7 +312,7 @@ def test_a_dead_letter_holds_back_nobody():
     assert waiting()[1][0] == "dead"
     other.handle(other.claim())
     assert seen == []  # 2 is ahead of them
-    assert [one.alone() for _ in range(4)] == [[2], [3], [4], []]
+    assert [one.alone() for _ in range(2)] == [[2], []]
     assert seen == [2, 3, 4]
 
 

@@ -27,9 +27,9 @@ from django_pgbus.tasks import runnable
 from django_pgbus.worker import follower
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401
-from tests.running import a_worker, run_burst
+from tests.running import a_plan, a_worker, run_burst
 from tests.sessions import PATIENCE, execute, sessions, until
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
 
@@ -1368,3 +1368,60 @@ def test_a_worker_that_has_ended_leaves_no_thread_or_session_behind():
     a_group(handler)
     follow()
     until(lambda: not [thread for thread in threading.enumerate() if thread.name.startswith("pgbus-ledger")])
+
+
+# --- entries on their own, and the rest -------------------------------------------------------------------
+
+
+def test_a_range_that_has_lapsed_does_not_wait_for_all_entries_on_their_own():
+    a_stream().append_many([{"n": n} for n in range(201)])
+    seen = []
+
+    @top
+    def handler(entry):
+        seen.append(entry.payload["n"])
+
+    a_group(handler)
+    gone = Claimer(limit=200)
+    gone.poll()
+    gone.limit = 1
+    gone.poll()  # frees the first two hundred, and holds the last
+    execute(
+        "INSERT INTO pgbus_stream_exceptions (group_id, position) SELECT %s, generate_series(1, 200)", [gone.group.id]
+    )
+    execute("UPDATE pgbus_stream_leases SET until = now() - interval '1 hour'")
+    follow()
+    assert seen.index(200) < 100
+
+
+@pytest.fixture
+def searching(monkeypatch):
+    """A follower, its one lane, and a clock by which a search for entries on their own takes a minute and finds none."""
+    a_stream()
+    now = [1000.0]
+    monkeypatch.setattr(follower, "time", mock.Mock(monotonic=lambda: now[0]))
+    monkeypatch.setattr(exceptions, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
+    calls = dict.fromkeys(["watch", "armed", "told", "lost"], mock.Mock())
+    one = follower.Follower(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
+    one._find_groups()
+    return one, one._lanes[0], now
+
+
+def test_a_search_that_has_waited_for_a_lock_does_not_rest_for_ten_times_as_long(searching):
+    one, lane, now = searching
+    one._claim_alone(lane)
+    assert 0 < lane.searches_at - now[0] <= follower.LONGEST_SEARCH_REST
+
+
+def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searching):
+    """Else a burst of several groups would end only if all of them searched in the same round."""
+    one, lane, _ = searching
+    one._claim_alone(lane)
+    one._claim_alone(lane)
+    assert lane.waits_for_keys
+
+
+def test_one_that_may_not_claim_does_not_ask_without_a_pause_for_what_is_due(searching):
+    one, lane, now = searching
+    one.may_claim, one._next_look, lane.due_at = False, now[0] + 1, 0.0
+    assert one._pause() == 1

@@ -1,0 +1,276 @@
+"""What has gathered behind a failed entry is handled as a range is, and a redriven entry runs beside no other of its key."""
+
+from __future__ import annotations
+
+import uuid
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from django.contrib.auth.models import Group
+from django.db import transaction
+
+from django_pgbus.models import EntryException
+from django_pgbus.streams import exceptions, handling, leases
+from django_pgbus.streams.exceptions import Alone
+from tests.races.guards import fails_if, without
+from tests.races.test_stream_keys import (  # noqa: F401
+    Around,
+    Worker,
+    _only_these,
+    broken,
+    impatient,
+    seen,
+    takes,
+    two_workers,
+    waiting,
+)
+from tests.sessions import execute, sessions
+
+pytestmark = [
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
+    pytest.mark.races,
+]
+
+BOTH = pytest.mark.parametrize("transactional", [False, True], ids=["", "transactional"])
+
+
+def claimed(worker: Worker) -> list[Alone]:
+    return exceptions.claim(worker.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
+
+
+def handled(worker: Worker, alone: Alone, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
+    return handling.handle_alone(replace(worker.consumer, func=func, **options), alone, around or Around())
+
+
+def lapse() -> None:
+    execute("UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 s' WHERE until IS NOT NULL")
+
+
+def make_due() -> None:
+    execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp()")
+
+
+def a_backlog(**options: Any) -> tuple[Worker, Worker]:
+    """Return two workers; the entries 2 to 6 have waited behind the first, which is done by now."""
+    one, other = two_workers("aaaaaa", **options)
+    broken.add(1)
+    for _ in range(3):
+        one.handle(one.claim())
+    broken.clear()
+    assert one.alone() == [1]
+    assert seen == [1], "a retry takes nobody along"
+    seen.clear()
+    return one, other
+
+
+# --- a backlog --------------------------------------------------------------------------------------------
+
+
+@BOTH
+def test_a_handler_of_batches_gets_a_backlog_in_batches(transactional):
+    one, _ = a_backlog(transactional=transactional)
+    batches = []
+    while found := claimed(one):
+        handled(one, found[0], lambda entries: batches.append([entry.position for entry in entries]), batch_size=3)
+    assert (batches, waiting()) == ([[2, 3, 4], [5, 6]], {})
+
+
+@BOTH
+def test_one_that_fails_in_a_backlog_has_used_an_attempt_and_the_rest_waits_again(transactional):
+    one, _ = a_backlog(transactional=transactional)
+    broken.add(4)
+    assert one.alone() == [2]
+    assert waiting() == {4: ("ready", "a", 1), 5: ("ready", "a", 0), 6: ("ready", "a", 0)}
+    assert EntryException.objects.get(position=4).exception == "builtins.ValueError"
+    broken.clear()
+    seen.clear()
+    assert (one.alone(), one.alone(), seen, waiting()) == ([4], [5], [4, 5, 6], {})
+
+
+def test_one_that_dies_in_a_backlog_carries_its_entry_and_holds_up_nobody():
+    one, _ = a_backlog()
+    broken.add(4)
+    handled(one, claimed(one)[0], max_attempts=1)
+    assert (seen, waiting()) == ([2, 3, 5, 6], {4: ("dead", "a", 1)})
+    assert EntryException.objects.get().payload == '"a"'
+
+
+def test_a_worker_that_stops_leaves_the_rest_of_a_backlog():
+    one, other = a_backlog()
+    around = Around()
+    around.stopping = lambda: len(seen) == 2
+    handled(one, claimed(one)[0], around=around)
+    assert (seen, other.alone(), waiting()) == ([2, 3, 4, 5, 6], [4], {})
+
+
+@pytest.mark.proves("order-within-a-key")
+@fails_if(without("streams.GATHER_BACKLOG", ("lease.low < open.position", "false")))
+def test_a_backlog_ends_where_an_open_range_has_its_key(impatient):  # noqa: F811
+    one, other = two_workers("aaaaaaaa")
+    first, second, open_range, last = one.claim(), one.claim(), other.claim(), one.claim()
+    one.handle(second)
+    one.handle(last)
+    one.handle(first)
+    one.alone()
+    assert seen == [1, 2, 3, 4]
+    other.handle(open_range)
+    one.alone()
+    assert seen == list(range(1, 9))
+
+
+@fails_if(without("streams.GATHER_BACKLOG", "open.attempts = 0 AND"))
+def test_a_backlog_ends_at_one_that_has_failed_before():
+    one, _ = a_backlog()
+    execute("UPDATE pgbus_stream_exceptions SET attempts = 1, due_at = now() + interval '1 h' WHERE position = 4")
+    one.alone()
+    assert seen == [2, 3]
+
+
+@fails_if(without("streams.GATHER_BACKLOG", "AND NOT open.suspect"))
+def test_a_backlog_whose_process_ended_is_tried_one_by_one_and_has_used_no_attempt():
+    one, other = a_backlog()
+    exceptions.gather_backlog(claimed(one)[0], 3)
+    assert other.alone() == []
+    lapse()
+    assert (other.alone(), seen) == ([2], [2])
+    assert {attempts for _, _, attempts in waiting().values()} == {0}
+    (third,) = exceptions.claim_next(other.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
+    handled(other, third)
+    assert (other.alone(), other.alone(), seen) == ([4], [5], [2, 3, 4, 5, 6])
+
+
+@fails_if(without("streams.GATHER_BACKLOG", "AND EXISTS (SELECT FROM head)"))
+def test_who_has_lost_the_first_gathers_nothing():
+    one, other = a_backlog()
+    (lost,) = claimed(one)
+    lapse()
+    claimed(other)
+    assert exceptions.gather_backlog(lost, 10) == []
+
+
+@pytest.mark.proves("effects-exactly-once")
+@fails_if(without("streams.END_BACKLOG", ("(SELECT count(*) FROM mine) = cardinality(%(ids)s::bigint[])", "true")))
+def test_what_a_transactional_handler_wrote_goes_with_the_first_of_its_backlog():
+    one, other = a_backlog(transactional=True)
+    with sessions() as elsewhere:
+
+        def writes(entry):
+            Group.objects.create(name=str(entry.position))
+            if entry.position == 6:
+                elsewhere.do(lapse)
+                elsewhere.do(claimed, other)
+
+        came_to = handled(one, claimed(one)[0], writes)
+    assert (came_to.lost, Group.objects.count(), len(waiting())) == (True, 0, 5)
+
+
+def test_a_person_discards_nothing_of_a_backlog_that_runs():
+    one, _ = a_backlog()
+    exceptions.gather_backlog(claimed(one)[0], 3)
+    assert exceptions.discard(EntryException.objects.values_list("id", flat=True)) == 2
+    assert sorted(waiting()) == [2, 3, 4]
+
+
+def test_a_range_that_was_taken_apart_is_no_backlog():
+    one, _ = two_workers("aa")
+    leases.take_apart(one.claim(), {1: "a", 2: "a"}, "")
+    assert (one.alone(), seen) == ([1], [1])
+
+
+# --- a redrive --------------------------------------------------------------------------------------------
+
+
+def a_dead_letter() -> tuple[Worker, Worker]:
+    """Return two workers; the first entry is a dead letter, the second waits, and four are not claimed yet."""
+    one, other = two_workers("aaaaaa")
+    broken.add(1)
+    one.handle(one.claim())
+    one.alone()
+    one.alone()
+    broken.clear()
+    assert waiting() == {1: ("dead", "a", 3), 2: ("ready", "a", 0)}
+    return one, other
+
+
+def redrive() -> None:
+    assert exceptions.redrive([EntryException.objects.get(position=1).id]) == 1
+
+
+@pytest.mark.proves("order-within-a-key")
+@fails_if(without("streams.IS_ITS_TURN", ("later.until >= statement_timestamp()", "false")))
+def test_a_redriven_entry_waits_for_one_of_its_key_that_runs():
+    one, other = a_dead_letter()
+
+    def meanwhile(entry):
+        redrive()
+        other.alone()
+        takes(entry)
+
+    handled(one, claimed(one)[0], meanwhile)
+    assert (seen, waiting()) == ([2], {1: ("ready", "a", 0)})
+    make_due()
+    assert (other.alone(), seen) == ([1], [2, 1])
+
+
+@pytest.mark.proves("order-within-a-key")
+@fails_if(without("streams.IS_ITS_TURN", ("AND held.key = mine.key", "AND false")))
+def test_a_redriven_entry_waits_for_a_range_that_may_be_at_its_key():
+    one, other = a_dead_letter()
+    one.alone()
+    one.claim()
+    redrive()
+    other.alone()
+    assert seen == [2]
+
+
+@fails_if(without("streams.IS_ITS_TURN", "AND redriven_behind IS NULL", "mine.redriven_behind, "))
+def test_a_redriven_entry_does_not_wait_for_ranges_that_know_of_it():
+    one, other = a_dead_letter()
+    one.alone()
+    before = one.claim()
+    redrive()
+    other.alone()
+    one.claim()
+    one.handle(before)
+    make_due()
+    assert (other.alone(), seen) == ([1], [2, 1])
+
+
+@pytest.mark.proves("order-within-a-key")
+@fails_if(without("streams.IS_ITS_TURN", ("earlier.position < mine.position", "false")))
+def test_an_entry_that_was_claimed_across_a_redrive_lets_the_redriven_one_go_first():
+    one, other = a_dead_letter()
+    with sessions() as claiming:
+        claiming.open()
+        (second,) = claiming.do(claimed, one)
+        redrive()
+        (first,) = claimed(other)
+        assert exceptions.is_its_turn(first), "it cannot see the other claim yet"
+        claiming.commit()
+    assert (handled(one, second), seen) == ("waits", [])
+
+
+# --- a second try -----------------------------------------------------------------------------------------
+
+
+@BOTH
+def test_entries_are_tried_again_as_they_are_stored(transactional):
+    one, _ = two_workers([["a"], ["b"]], transactional=transactional)
+
+    def empties(entries):
+        given = [entry.payload.pop() for entry in entries]
+        if len(given) > 1:
+            raise ValueError
+        seen.extend(given)
+
+    one.consumer = replace(one.consumer, func=empties, batch_size=2)
+    one.handle(one.claim())
+    assert (seen, waiting()) == (["a", "b"], {})
+
+
+def test_an_entry_whose_hook_fails_after_the_commit_is_done():
+    one, _ = two_workers("ab", transactional=True)
+    broken.add(1)
+    one.handle(one.claim())
+    assert handled(one, claimed(one)[0], lambda entry: transaction.on_commit(lambda: 1 / 0)) == "done"
