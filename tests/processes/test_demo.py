@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "example_project"
-REAL = EXAMPLE.parents[1] / "shared" / "data" / "orders.csv"
+REAL = os.environ.get("PGBUS_TEST_ORDERS")  # the file of 6,919 orders; some 65,000 jobs, up to twenty minutes
 
 pytestmark = pytest.mark.processes
 
@@ -125,8 +125,20 @@ def test_a_port_that_is_taken_is_said_before_the_shop_is_emptied(tmp_path: Path)
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(960)
+def test_it_gets_on_however_often_a_worker_is_killed(tmp_path: Path) -> None:
+    closing = table(demo(tmp_path, "--kill-every", "0.01", seconds=900))
+    assert closing["orders written"] == closing["handled by totals"] == closing["handled by recount"] == "400"
+    assert closing["rows lost"] == closing["lost"] == "0"
+    assert closing["taken from stock"] == closing["quantity of these days"] == closing["quantity"]
+    assert closing["amount of totals"] == closing["amount of recount"] == closing["amount"]
+    assert closing["most charges of a customer at once"] == "1"
+    assert int(closing["worker processes killed"]) > 3
+
+
+@pytest.mark.slow
 @pytest.mark.timeout(1860)
-@pytest.mark.skipif(not REAL.exists(), reason=f"{REAL} is not here")
+@pytest.mark.skipif(not REAL, reason="PGBUS_TEST_ORDERS does not name the file")
 def test_the_real_file_with_a_kill_every_second(tmp_path: Path) -> None:
     closing = table(demo(tmp_path, "--file", str(REAL), "--kill-every", "1", seconds=1800))
     assert closing["orders written"] == "6,919"
