@@ -218,7 +218,9 @@ class Batch:
         One whose caller was not told that it is stored, the reply to its COMMIT was lost, say, or the end of an asynchronous
         block was cancelled, is tried once more by whoever calls this: its members would be there twice.
         """
-        if self._new is not None and (self._in_doubt or not (self._committed or self._opened_in is block.outermost)):
+        # As a decorator, one `atomic` is the outermost of many transactions.
+        is_the_same = self._opened_in is block.outermost and block.will_call(self._note_committed)
+        if self._new is not None and (self._in_doubt or not (self._committed or is_the_same)):
             if sql.FIND.row(id=id) is None:
                 return False
             raise BatchError(

@@ -7,7 +7,7 @@ It ends once. What goes on in its context after that, an asyncio task that nobod
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
@@ -77,6 +77,11 @@ class Block:
         """Return what tells one transaction from another: the outermost `atomic` of this one."""
         connection: Any = self._connection
         return connection.atomic_blocks[0]
+
+    def will_call(self, hook: Callable[[], None]) -> bool:
+        """Return whether a hook waits for the commit of its transaction."""
+        connection: Any = self._connection
+        return any(waiting == hook for _, waiting, _ in connection.run_on_commit)
 
     @property
     def has_failed(self) -> bool:

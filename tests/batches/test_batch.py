@@ -770,3 +770,19 @@ def test_however_many_counts_one_batch_has_others_are_not_slowed_down(name):
     plan = "\n".join(line for (line,) in execute("EXPLAIN " + getattr(sql, name).sql, {"ids": ids}))
     assert "Index" in plan
     assert "Seq Scan on pgbus_batch_counts" not in plan, plan
+
+
+def test_a_second_try_in_the_same_decorated_function_finds_that_the_first_was_stored():
+    batch = Batch("payroll")
+
+    @transaction.atomic  # The same object is the outermost block of both transactions.
+    def pay():
+        transaction.on_commit(lambda: 1 / 0)
+        with batch:
+            noop.enqueue()
+
+    with pytest.raises(ZeroDivisionError):
+        pay()
+    with pytest.raises(BatchError, match="first try was stored"):
+        pay()
+    assert Message.objects.count() == 1
