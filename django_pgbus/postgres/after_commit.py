@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from django.db import transaction
@@ -37,3 +38,16 @@ def hook_of(connection: Any, make: Callable[[], H]) -> H:
         hooks[make] = (hook, savepoints, len(connection.run_on_commit))
         transaction.on_commit(hook.speak, using=connection.alias, robust=True)
     return hook
+
+
+def keep_hooks_apart(connection: Any, failed: Callable[[Exception], None]) -> None:
+    """Let no hook of a transaction that does the work of many take those behind it along; just before its commit."""
+
+    def run(hook: Callable[[], Any]) -> None:
+        try:
+            hook()
+        except Exception as error:
+            failed(error)
+
+    if not connection.savepoint_ids:  # Else the commit is somebody else's.
+        connection.run_on_commit = [(ids, partial(run, hook), False) for ids, hook, _ in connection.run_on_commit]

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from importlib import import_module
 from typing import Any, Final, TypeVar
@@ -26,6 +26,7 @@ from django_pgbus.queues.queue import check_name
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream, check_stream_name, mention
 from django_pgbus.tasks.compat import InvalidTask, Task
+from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
     Backoff,
     checked_backoff,
@@ -82,6 +83,18 @@ class Consumer:
     def name(self) -> str:
         """Return stream and group, as people write them."""
         return f"{self.stream}/{self.group}"
+
+    def decorated(self) -> Consumer:
+        """Return it with what its name stands for by now: decorators above `consume` count, as for any other caller."""
+        try:
+            named = imported(self.path, "handler of a stream")
+        except ImportError:
+            return self
+        same_name = getattr(named, "__qualname__", None) == self.func.__qualname__
+        is_another = same_name and inspect.unwrap(named) is not inspect.unwrap(
+            self.func
+        )  # defined under that name later
+        return self if is_another or not callable(named) else replace(self, func=named)
 
 
 # What has been declared in this process, by stream and group.

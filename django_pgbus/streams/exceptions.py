@@ -9,7 +9,7 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.streams import sql
-from django_pgbus.streams.leases import Failure, GroupId, Row, columns
+from django_pgbus.streams.leases import Failure, GroupId, Held, Row, columns
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -23,9 +23,15 @@ class Alone:
     attempts: int
     key: str | None
     row: Row | None  # None: the log does not have it any more
+    suspect: bool = False
     confirmed_at: float = 0.0
     superseded: bool = False
     backlog: dict[int, int] = field(default_factory=dict)  # ids by position of those that run with it, itself included
+
+    @property
+    def holds(self) -> list[Held]:
+        """Return what a beat renews."""
+        return [(id, self.token) for id in {self.id, *self.backlog.values()}]
 
     @property
     def is_lost(self) -> bool:
@@ -53,10 +59,21 @@ def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease
 
 def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> list[Alone]:
     alone = []
-    for id, position, attempts, key in sorted(found, key=lambda row: row[1]):
+    for id, position, attempts, key, suspect in sorted(found, key=lambda row: row[1]):
         rows = sql.READ_EXCEPTION.of(group.stream).tuples(id=id, position=position)
         row = rows[0] if rows and rows[0][2] is not None else None
-        alone.append(Alone(group=group, id=id, token=token, position=position, attempts=attempts + 1, key=key, row=row))
+        alone.append(
+            Alone(
+                group=group,
+                id=id,
+                token=token,
+                position=position,
+                attempts=attempts + 1,
+                key=key,
+                row=row,
+                suspect=suspect,
+            )
+        )
     return alone
 
 
@@ -77,7 +94,7 @@ def gather_backlog(alone: Alone, limit: int) -> list[Row]:
 
     Locks: stream_exceptions.
     """
-    if alone.key is None or alone.attempts > 1 or limit < 2:
+    if alone.key is None or alone.attempts > 1 or alone.suspect or limit < 2:
         return []
     found = sql.GATHER_BACKLOG.tuples(group=alone.group.id, key=alone.key, id=alone.id, token=alone.token, limit=limit)
     alone.backlog = dict(sorted(found))
@@ -93,6 +110,14 @@ def end_backlog(alone: Alone, upto: int, failures: Sequence[Failure]) -> bool:
     not_begun = [Failure(position=position, attempts=0, delay=0.0) for position in alone.backlog if position > upto]
     staying = columns([*failures, *not_begun])
     return sql.END_BACKLOG.tuples(ids=list(alone.backlog.values()), token=alone.token, **staying) != [(0,)]
+
+
+def release_backlog(alone: Alone) -> None:
+    """Let wait again what is left of its own backlog, or of one that lapsed. Locks: stream_exceptions (skipping)."""
+    if alone.key is not None:
+        sql.RELEASE_BACKLOG.count(
+            group=alone.group.id, key=alone.key, ids=list(alone.backlog.values()), token=alone.token
+        )
 
 
 def begin(alone: Alone) -> bool:

@@ -159,9 +159,9 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
     Let a group handle again what comes after `position`, and return how many positions that are; 0 changes nothing.
 
     Ranges after `position` that are being handled lose their leases, so they cannot be committed; failed entries there
-    are forgotten, since they come again. What is not done at or below goes on. What was done is not undone. Raises
-    ValueError for a position beyond what was claimed. Locks: stream_cursors, stream_leases, stream_keys,
-    stream_exceptions, stream_routed.
+    are forgotten, since they come again, but not dead letters that the log has no more. What is not done at or below goes
+    on. What was done is not undone. Raises ValueError for a position beyond what was claimed. Locks: stream_cursors,
+    stream_leases, stream_keys, stream_exceptions, stream_routed.
     """
     if isinstance(position, bool) or not isinstance(position, int) or position < 0:
         raise ValueError(f"position is a whole number from 0, not {position!r}.")
@@ -179,7 +179,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
                 return 0
             sql.DROP_LEASES.count(group=found.id, position=position)
             sql.DROP_KEYS.count(group=found.id)
-            sql.DROP_EXCEPTIONS.count(group=found.id, position=position)
+            sql.DROP_EXCEPTIONS.of(found.stream).count(group=found.id, position=position)
             sql.DROP_ROUTED.count(group=found.id, position=position)
             sql.REWIND.count(group=found.id, position=position)
             return int(claimed - position)

@@ -13,7 +13,9 @@ import contextlib
 import threading
 import time
 from collections.abc import Iterator, Sequence
+from contextvars import copy_context
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final, Protocol
 
 from asgiref.sync import async_to_sync
@@ -24,11 +26,12 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidKey, TaskSuperseded, TaskTimeout
 from django_pgbus.postgres import is_conflict, is_connection_loss
+from django_pgbus.postgres.after_commit import keep_hooks_apart
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.postgres.leftovers import as_it_was, guarded
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import exceptions, keys, leases
-from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consumers import ONE_BY_ONE, Consumer
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.leases import Failure, Range, Row
@@ -42,8 +45,8 @@ from django_pgbus.tasks.sensitive import secrets_in
 CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of another one
 STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
 PATIENCE: Final = 2.0  # seconds that a range waits for keys of a lower one; then its entries wait on their own
+LOOK_AT_LEASE: Final = 0.05  # seconds between two looks whether an async run has lost it
 NOT_ITS_TURN: Final = 0.25  # seconds until an entry asks again whether another of its key runs
-LONGEST_BACKLOG: Final = 500  # entries of one run: the statement that ends it finds each that stays by searching
 
 
 class Surroundings(Protocol):
@@ -57,6 +60,9 @@ class Surroundings(Protocol):
 
     def limited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
         """Interrupt the run inside when its time is over or its lease is lost."""
+
+    def awaited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
+        """Count the async run inside as stuck if it goes on for long after its time is over."""
 
 
 class LeaseLost(Exception):
@@ -175,6 +181,7 @@ class _Range:
                     call(self.consumer, [entry], self.held, self.around)
                     if savepoints:
                         _check_unspoilt()
+                        connections[database()].check_constraints()  # At the commit it would be nobody's failure.
             except TaskSuperseded as error:
                 raise LeaseLost from error
             except BaseException as error:
@@ -315,6 +322,7 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
                 result = run.result(ended=True)
                 if not run.end(result):
                     raise LeaseLost
+                keep_hooks_apart(connections[database()], partial(announce, f"on_commit() of {run.consumer.path}"))
             return result
         except TaskSuperseded as error:
             raise LeaseLost from error
@@ -353,11 +361,16 @@ def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str 
         return _give_up(consumer, alone, None)
     if not exceptions.is_its_turn(alone):
         return "waits" if exceptions.hand_back(alone, NOT_ITS_TURN) else "lost"
-    rows = exceptions.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
+    if alone.suspect:
+        exceptions.release_backlog(alone)
+    rows = exceptions.gather_backlog(alone, max(consumer.limit, ONE_BY_ONE))
     if rows and len(rows) == len(
         alone.backlog
     ):  # Else retention has dropped some: they lapse, and are tried one by one.
-        return _handle_backlog(_Range(consumer, alone, rows, around, dict.fromkeys(alone.backlog, alone.key)))
+        handled = _handle_backlog(_Range(consumer, alone, rows, around, dict.fromkeys(alone.backlog, alone.key)))
+        if handled.lost:  # Perhaps only a part of it, to a rewind.
+            exceptions.release_backlog(alone)
+        return handled
     return _handle_one(consumer, alone, alone.row, around)
 
 
@@ -367,10 +380,18 @@ def _handle_backlog(run: _Range) -> Handled:
         if run.consumer.transactional:
             return _transactional(run, entries)
         run.all_at_once(entries)
-        if not run.end(result := run.result(ended=True)):
-            raise LeaseLost
     except LeaseLost:
         return Handled(upto=run.low, lost=True)
+    result = run.result(ended=True)
+    try:
+        return result if run.end(result) else Handled(upto=run.low, lost=True)
+    except Exception as error:
+        if not is_connection_loss(error):
+            raise
+    connections[
+        database()
+    ].close()  # It was lost while the handler ran, or with the answer: twice enters nothing twice.
+    run.end(result)
     return result
 
 
@@ -467,25 +488,41 @@ def call(consumer: Consumer, entries: Sequence[Entry], held: Range | Alone, arou
     """Call the handler with a batch or its one entry, as it takes them; raises what it raises."""
     argument = entries[0] if consumer.batch_size is None else list(entries)
     returned = None
+    context = copy_context()  # What one call activates, a tenant or a time zone, is not there for the next.
     with as_it_was(database()):
         if consumer.is_async:
-            async_to_sync(_within)(consumer, argument)
+            with around.awaited(held, consumer.timeout):
+                context.run(async_to_sync(_within), consumer, argument, held)
         else:
             with around.limited(held, consumer.timeout):
-                returned = consumer.func(argument)
+                returned = context.run(consumer.func, argument)
     if asyncio.iscoroutine(returned):
         returned.close()
         raise TypeError("It returned a coroutine that nobody awaits. Is a decorator around an async handler not async?")
 
 
-async def _within(consumer: Consumer, argument: Any) -> None:
+async def _within(consumer: Consumer, argument: Any, held: Range | Alone) -> None:
+    """Await the handler; it is cancelled when its time is over or its lease is lost."""
+    limit = asyncio.timeout(consumer.timeout)
+
+    async def end_when_lost() -> None:
+        while not held.is_lost:  # noqa: ASYNC110  (another thread sets it, or the clock)
+            await asyncio.sleep(LOOK_AT_LEASE)
+        if not limit.expired():
+            limit.reschedule(0.0)
+
+    watching = asyncio.create_task(end_when_lost())
     try:
-        async with asyncio.timeout(consumer.timeout) as limit:
+        async with limit:
             await consumer.func(argument)
-    except TimeoutError as error:
-        if limit.expired():
+    except Exception as error:
+        if limit.expired() and held.is_lost:
+            raise TaskSuperseded("Its lease is lost.") from error
+        if limit.expired() and isinstance(error, TimeoutError):
             raise TaskTimeout(f"It ran for more than {consumer.timeout:g} seconds.") from error
         raise
+    finally:
+        watching.cancel()
 
 
 def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:

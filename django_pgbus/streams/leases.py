@@ -22,6 +22,8 @@ from django_pgbus.streams.partitions import is_alone
 Row = tuple[int, int, str]  # position, microseconds since 1970, payload
 
 TAKEN_APART_AFTER: Final = 3  # claims of one range that were not committed
+Held = tuple[int | None, uuid.UUID]  # the id of an entry on its own, or None for a range, and its token
+
 _position = itemgetter(0)
 
 
@@ -53,6 +55,11 @@ class Range:
     lasts: float = float("inf")  # seconds from then
     superseded: bool = False
     in_doubt: bool = False  # a statement that would end it was sent, and its answer has not come
+
+    @property
+    def holds(self) -> list[Held]:
+        """Return what a beat renews."""
+        return [(None, self.token)]
 
     @property
     def is_lost(self) -> bool:
@@ -224,22 +231,18 @@ def lapse(worker: uuid.UUID, *, stopped: bool) -> int:
     return sql.LAPSE.count(worker=worker, stopped=stopped)
 
 
-def renew(tokens: Collection[uuid.UUID], exceptions: dict[int, uuid.UUID], lease: float) -> set[uuid.UUID]:
+def renew(held: Collection[Held], lease: float) -> set[Held]:
     """
-    Renew ranges and entries on their own (ids with their tokens), and return the tokens that are lost.
+    Renew ranges and entries on their own, and return those that are lost.
 
     Waits for nobody: what is locked is looked at without a lock. Locks: stream_leases, stream_exceptions (skipping).
     """
-    wanted = {*tokens, *exceptions.values()}
-    if not wanted:
-        return set()
-    ids, held = list(exceptions), list(exceptions.values())
-    if tokens:
-        sql.RENEW.count(tokens=list(tokens), lease=f"{lease} seconds")
-    if exceptions:
-        sql.RENEW_EXCEPTIONS.count(ids=ids, tokens=held, lease=f"{lease} seconds")
-    there = {token for (token,) in sql.STILL_HELD.tuples(tokens=list(wanted), ids=ids)}
-    return wanted - there
+    ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
+    if ranges := [token for id, token in held if id is None]:
+        sql.RENEW.count(tokens=ranges, lease=f"{lease} seconds")
+    if ids:
+        sql.RENEW_EXCEPTIONS.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
+    return set(held) - set(sql.STILL_HELD.tuples(tokens=tokens, ids=ids))
 
 
 def columns(failures: Sequence[Failure]) -> dict[str, Any]:

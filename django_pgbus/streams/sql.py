@@ -279,9 +279,9 @@ RENEW_EXCEPTIONS = Statement(
 )
 STILL_HELD = Statement(
     sql="""
-    SELECT token FROM pgbus_stream_leases WHERE token = ANY (%(tokens)s::uuid[])
-    UNION
-    SELECT token FROM pgbus_stream_exceptions
+    SELECT NULL::bigint AS id, token FROM pgbus_stream_leases WHERE token = ANY (%(tokens)s::uuid[])
+    UNION ALL
+    SELECT id, token FROM pgbus_stream_exceptions
     WHERE id = ANY (%(ids)s::bigint[]) AND token = ANY (%(tokens)s::uuid[])
     """
 )
@@ -463,7 +463,7 @@ CLAIM_EXCEPTIONS = Statement(
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
-    RETURNING exception.id, exception.position, exception.attempts, exception.key
+    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect
     """,
     locks=("stream_exceptions",),
 )
@@ -507,7 +507,7 @@ CLAIM_NEXT_OF_KEYS = Statement(
         token = %(token)s::uuid,
         until = statement_timestamp() + %(lease)s::interval
     WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
-    RETURNING exception.id, exception.position, exception.attempts, exception.key
+    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect
     """,
     locks=("stream_exceptions",),
 )
@@ -535,25 +535,24 @@ IS_ITS_TURN = Statement(
           AND redriven_behind IS NULL
         RETURNING redriven_behind
     )
-    SELECT NOT EXISTS (
-               SELECT FROM pgbus_stream_exceptions AS earlier
-               WHERE earlier.group_id = mine.group_id
-                 AND earlier.key BETWEEN mine.key AND mine.key
-                 AND earlier.position < mine.position
-                 AND earlier.status <> 'dead'
-               ORDER BY earlier.key, earlier.position
-               OFFSET 0
+    SELECT mine.position = (
+               SELECT first.position
+               FROM pgbus_stream_exceptions AS first
+               WHERE first.group_id = mine.group_id
+                 AND first.key BETWEEN mine.key AND mine.key
+                 AND first.status <> 'dead'
+               ORDER BY first.key, first.position
+               LIMIT 1
            )
            AND (
                mine.payload IS NULL
                OR NOT EXISTS (
                       SELECT FROM pgbus_stream_exceptions AS later
                       WHERE later.group_id = mine.group_id
-                        AND later.key BETWEEN mine.key AND mine.key
-                        AND later.position > mine.position
-                        AND later.status <> 'dead'
+                        AND later.status = 'running'
                         AND later.until >= statement_timestamp()
-                      ORDER BY later.key, later.position
+                        AND (later.key = mine.key AND later.id <> mine.id) IS TRUE -- few run, many may have the key
+                      ORDER BY later.due_at
                       OFFSET 0
                   )
                   AND NOT EXISTS (
@@ -573,7 +572,7 @@ IS_ITS_TURN = Statement(
 )
 # The backlog of a key, from the entry that is held on: those that have only waited, as far as no other is in between and no
 # open range below has the key. Nobody claims them meanwhile, since they are not the first; it waits for a person's discard.
-# They are suspect until their run has ended. Fewer than two are no backlog.
+# They are suspect until their run has ended. Fewer than two are no backlog, and a group that is paused takes no more.
 GATHER_BACKLOG = Statement(
     sql="""
     WITH line AS MATERIALIZED (
@@ -613,6 +612,7 @@ GATHER_BACKLOG = Statement(
     WHERE exception.id = ANY (ARRAY(SELECT id FROM mine))
       AND EXISTS (SELECT FROM head)
       AND (SELECT count(*) FROM mine) > 1
+      AND NOT EXISTS (SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND paused_at IS NOT NULL)
     RETURNING exception.position, exception.id
     """,
     locks=("stream_exceptions",),
@@ -657,6 +657,32 @@ END_BACKLOG = Statement(
         WHERE exception.id = ANY (ARRAY(SELECT id FROM whole WHERE nth IS NOT NULL))
     )
     SELECT count(*) FROM whole
+    """,
+    locks=("stream_exceptions",),
+)
+# What is left of a backlog that did not end: under this token, or lapsed. Nobody would claim it before it is the first.
+RELEASE_BACKLOG = Statement(
+    sql="""
+    WITH left_behind AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.group_id = %(group)s::bigint
+          AND exception.status = 'running'
+          AND (
+              exception.key = %(key)s::text
+              AND (
+                  exception.until < statement_timestamp()
+                  OR (exception.id = ANY (%(ids)s::bigint[]) AND exception.token = %(token)s::uuid)
+              )
+          ) IS TRUE -- few run, many may have the key
+        ORDER BY exception.due_at
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'ready',
+        token = NULL,
+        until = NULL
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM left_behind))
     """,
     locks=("stream_exceptions",),
 )
@@ -858,13 +884,18 @@ DROP_KEYS = Statement(
     """,
     locks=("stream_keys",),
 )
-DROP_EXCEPTIONS = Statement(
+# One that was a dead letter stays where the log has dropped its entry: it has the only copy.
+DROP_EXCEPTIONS = LogStatement(
     sql="""
     WITH above AS MATERIALIZED (
         SELECT exception.id
         FROM pgbus_stream_exceptions AS exception
         WHERE exception.group_id = %(group)s::bigint
           AND exception.position > %(position)s::bigint
+          AND (
+              exception.payload IS NULL
+              OR EXISTS (SELECT FROM pgbus_stream_0 AS entry WHERE entry.position = exception.position OFFSET 0)
+          )
         ORDER BY exception.id
         FOR UPDATE
     )

@@ -27,7 +27,7 @@ def traced(handle: Callable[Concatenate[Consumer, H, P], R]) -> Callable[Concate
             return handle(consumer, held, *args, **kwargs)
         with tracing.running(_about(consumer, held)) as about:
             came_to = handle(consumer, held, *args, **kwargs)
-            _tell(about, came_to)
+            _tell(about, held, came_to)
         return came_to
 
     return within
@@ -42,7 +42,9 @@ def _about(consumer: Consumer, held: Range | Alone) -> tracing.Running:
     return about
 
 
-def _tell(about: tracing.Running, came_to: Any) -> None:
+def _tell(about: tracing.Running, held: Range | Alone, came_to: Any) -> None:
+    if isinstance(held, Alone) and held.backlog:
+        about.count = len(held.backlog)
     if isinstance(came_to, str):
         about.outcome = ALONE.get(came_to, came_to)
         return

@@ -14,7 +14,7 @@ import contextlib
 import json
 import threading
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
@@ -181,26 +181,16 @@ class Executor:
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
         calls = sync_calls.noted()
-        with self._stuck_after(run, timeout):
+        with self._watch.awaiting(run.delivery, timeout, self._armed):
             try:
                 return await _within(timeout, runnable.func(*positional, **call.kwargs))
             except BaseException:
-                if calls:
-                    await _in_peace(sync_calls.ended(calls))
+                for one in list(calls):
+                    one.cancel()  # Those that have not begun.
                 raise
-
-    @contextlib.contextmanager
-    def _stuck_after(self, run: Run, timeout: float | None) -> Iterator[None]:
-        """Let the process end if the block, in which nothing can be raised, goes on past the hard limit."""
-        if timeout is None:
-            yield
-            return
-        self._watch.await_end(run.delivery, timeout)
-        self._armed()
-        try:
-            yield
-        finally:
-            self._watch.ended(run.delivery)
+            finally:
+                if running := [one for one in list(calls) if one.running()]:
+                    await _in_peace(sync_calls.ended(running))
 
     def _run_transactional(self, run: Run) -> Outcome:
         """
@@ -241,7 +231,7 @@ class Executor:
     def _committed(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
         """Be the first hook of the commit; those of the function, which follow, get as much time as it had."""
         committed.set()
-        hooks.enter_context(self._stuck_after(run, run.runnable.policy.timeout))
+        hooks.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._armed))
 
     def _begin_anew(self, run: Run) -> None:
         """Read the message once more: a rollback does not take back what the function did to its arguments."""

@@ -40,4 +40,4 @@ def noted() -> set[Future[Any]]:
 
 async def ended(calls: Iterable[Future[Any]]) -> None:
     """Return when they have ended, however."""
-    await asyncio.gather(*map(asyncio.wrap_future, list(calls)), return_exceptions=True)
+    await asyncio.gather(*map(asyncio.wrap_future, calls), return_exceptions=True)

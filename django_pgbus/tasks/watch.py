@@ -7,9 +7,11 @@ the process has to go (semantics 8.5).
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import threading
 import time
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -64,15 +66,20 @@ class Watch:
         if pending is not None:
             raise pending
 
-    def await_end(self, held: Held, timeout: float) -> None:
-        """Count an async run as stuck if it has not `ended` by its hard limit."""
+    @contextlib.contextmanager
+    def awaiting(self, held: Held, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:
+        """Count a block in which nothing is raised as stuck past its hard limit; `armed` is told of that limit."""
+        if timeout is None:
+            yield
+            return
         with self._lock:
             self._awaited[held] = time.monotonic() + timeout + HARD_MARGIN
-
-    def ended(self, held: Held) -> None:
-        """Forget an async run."""
-        with self._lock:
-            self._awaited.pop(held, None)
+        try:
+            armed()
+            yield
+        finally:
+            with self._lock:
+                self._awaited.pop(held, None)
 
     def interrupt(self, now: float) -> list[Held]:
         """Raise in the threads whose time has come, and return what is past its hard limit."""

@@ -77,7 +77,7 @@ aconsume_stream = sync_to_async(consume_stream, thread_sensitive=True)
 
 def _chosen(stream: str, group: str | None) -> list[Consumer]:
     autodiscover()
-    chosen = [one for one in consumers.values() if one.stream == stream and group in {None, one.group}]
+    chosen = [one.decorated() for one in consumers.values() if one.stream == stream and group in {None, one.group}]
     if not chosen:
         what = "a group" if group is None else f"the group {group!r}"
         known = ", ".join(sorted(one.name for one in consumers.values())) or "none at all"
@@ -266,6 +266,8 @@ class _Around:
     def limited(self, held: Range | Alone, timeout: float | None) -> AbstractContextManager[None]:
         """Interrupt nothing."""
         return nullcontext()
+
+    awaited = limited
 
 
 AROUND: Final = _Around()

@@ -68,7 +68,7 @@ class Follower(ConnectedLoop):
         super().__init__()
         self._plan = plan
         self._worker = worker
-        self._lanes = [Lane(consumer, watch, armed, self.wake) for consumer in consumers]
+        self._lanes = [Lane(consumer.decorated(), watch, armed, self.wake) for consumer in consumers]
         self._told = told
         self._lost = lost
         self._system = ""
@@ -120,13 +120,10 @@ class Follower(ConnectedLoop):
         if not held:
             return
         sent = time.monotonic()
-        ranges = [what.token for what in held if isinstance(what, Range)]
-        alone = {
-            id: what.token for what in held if not isinstance(what, Range) for id in (what.id, *what.backlog.values())
-        }
-        gone = leases.renew(ranges, alone, self._plan.lease)
+        holds = {what: what.holds for what in held}
+        gone = leases.renew([one for ones in holds.values() for one in ones], self._plan.lease)
         for what in held:
-            if what.token in gone:
+            if not gone.isdisjoint(holds[what]):
                 what.superseded = True
             else:
                 what.confirmed_at = sent

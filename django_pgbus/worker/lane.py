@@ -148,6 +148,10 @@ class Lane:
         finally:
             self._watch.disarm()
 
+    def awaited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
+        """Let the process end if the async run inside goes on past its hard limit."""
+        return self._watch.awaiting(held, timeout, self._armed)
+
     def _work(self) -> None:
         while (job := self._next()) is not None:
             began = time.monotonic()

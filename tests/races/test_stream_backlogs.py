@@ -11,8 +11,9 @@ from django.contrib.auth.models import Group
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import exceptions, handling, leases
+from django_pgbus.streams import exceptions, groups, handling, leases, sql
 from django_pgbus.streams.exceptions import Alone
+from tests.architecture.plans import explained
 from tests.races.guards import fails_if, without
 from tests.races.test_stream_keys import (  # noqa: F401
     Around,
@@ -71,8 +72,8 @@ def a_backlog(**options: Any) -> tuple[Worker, Worker]:
 def test_a_handler_of_batches_gets_a_backlog_in_batches(transactional):
     one, _ = a_backlog(transactional=transactional)
     batches = []
-    while found := claimed(one):
-        handled(one, found[0], lambda entries: batches.append([entry.position for entry in entries]), batch_size=3)
+    (first,) = claimed(one)
+    handled(one, first, lambda entries: batches.append([entry.position for entry in entries]), batch_size=3)
     assert (batches, waiting()) == ([[2, 3, 4], [5, 6]], {})
 
 
@@ -127,14 +128,13 @@ def test_a_backlog_ends_at_one_that_has_failed_before():
     assert seen == [2, 3]
 
 
-@fails_if(without("streams.GATHER_BACKLOG", "AND NOT open.suspect"))
 def test_a_backlog_whose_process_ended_is_tried_one_by_one_and_has_used_no_attempt():
     one, other = a_backlog()
     exceptions.gather_backlog(claimed(one)[0], 3)
     assert other.alone() == []
     lapse()
     assert (other.alone(), seen) == ([2], [2])
-    assert {attempts for _, _, attempts in waiting().values()} == {0}
+    assert set(waiting().values()) == {("ready", "a", 0)}
     (third,) = exceptions.claim_next(other.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
     handled(other, third)
     assert (other.alone(), other.alone(), seen) == ([4], [5], [2, 3, 4, 5, 6])
@@ -163,6 +163,74 @@ def test_what_a_transactional_handler_wrote_goes_with_the_first_of_its_backlog()
 
         came_to = handled(one, claimed(one)[0], writes)
     assert (came_to.lost, Group.objects.count(), len(waiting())) == (True, 0, 5)
+
+
+@fails_if(without("streams.GATHER_BACKLOG", "AND NOT open.suspect"))
+def test_a_backlog_ends_at_one_that_is_suspect():
+    one, _ = a_backlog()
+    execute("UPDATE pgbus_stream_exceptions SET suspect = true WHERE position = 4")
+    one.alone()
+    assert seen == [2, 3]
+
+
+@fails_if(without("streams.GATHER_BACKLOG", ("paused_at IS NOT NULL", "false")))
+def test_a_group_that_is_paused_gathers_nothing():
+    one, _ = a_backlog()
+    (first,) = claimed(one)
+    execute("UPDATE pgbus_stream_groups SET paused_at = now()")
+    handled(one, first)
+    assert seen == [2]
+
+
+def test_a_beat_sees_that_the_first_of_a_backlog_is_lost():
+    one, other = a_backlog()
+    (first,) = claimed(one)
+    exceptions.gather_backlog(first, 10)
+    assert leases.renew(first.holds, 30.0) == set()
+    lapse()
+    claimed(other)
+    assert leases.renew(first.holds, 30.0) == {(first.id, first.token)}
+
+
+def meanwhile(position: int, do: Any) -> Any:
+    """Return a handler at one of whose entries another session does something."""
+
+    def handler(entry):
+        takes(entry)
+        if entry.position == position:
+            with sessions() as elsewhere:
+                elsewhere.do(do)
+
+    return handler
+
+
+def test_a_backlog_is_ended_though_the_connection_was_lost_meanwhile():
+    one, _ = a_backlog()
+    ((pid,),) = execute("SELECT pg_backend_pid()")
+    handled(one, claimed(one)[0], meanwhile(6, lambda: execute("SELECT pg_terminate_backend(%s, 10000)", [pid])))
+    assert (seen, waiting()) == ([2, 3, 4, 5, 6], {})
+
+
+def test_what_a_rewind_leaves_of_a_backlog_waits_for_no_lease():
+    one, other = a_backlog()
+    handled(one, claimed(one)[0], meanwhile(2, lambda: groups.rewind("ledger", "totals", 4)))
+    assert [alone.position for alone in claimed(other)] == [2]
+
+
+@pytest.mark.parametrize("payload", [None, '"a"'], ids=["has waited", "redriven"])
+@pytest.mark.parametrize("name", ["IS_ITS_TURN", "RELEASE_BACKLOG"])
+def test_a_look_at_the_first_of_a_key_does_not_read_those_behind_it(name, payload):
+    one, _ = two_workers("a")
+    execute(
+        "INSERT INTO pgbus_stream_exceptions (group_id, position, key, payload) "
+        "SELECT %s, generate_series(1, 5000), 'a', %s::json",
+        [one.claimer.group.id, payload],
+    )
+    execute("ANALYZE pgbus_stream_exceptions")
+    (first,) = exceptions.claim_next(one.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
+    params = {"group": first.group.id, "id": first.id, "ids": [], "token": first.token, "key": "a"}
+    nodes = explained(getattr(sql, name).sql, params, analyze=True)
+    assert max(plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0) for plan in nodes) < 5
 
 
 def test_a_person_discards_nothing_of_a_backlog_that_runs():
@@ -238,7 +306,7 @@ def test_a_redriven_entry_does_not_wait_for_ranges_that_know_of_it():
 
 
 @pytest.mark.proves("order-within-a-key")
-@fails_if(without("streams.IS_ITS_TURN", ("earlier.position < mine.position", "false")))
+@fails_if(without("streams.IS_ITS_TURN", ("mine.position = (", "mine.position >= (")))
 def test_an_entry_that_was_claimed_across_a_redrive_lets_the_redriven_one_go_first():
     one, other = a_dead_letter()
     with sessions() as claiming:

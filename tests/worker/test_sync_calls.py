@@ -109,3 +109,42 @@ def test_the_end_of_one_leaves_the_connection_to_those_that_still_run(queues, mo
         gate.set()
         until(lambda: state(id) != "running")
     assert state(id) == "succeeded"
+
+
+async def fails():
+    await asyncio.sleep(0)
+    raise ValueError
+
+
+@task(timeout=60)
+async def fails_beside_a_call(number):
+    await asyncio.gather(sync_to_async(inside.clear)(), fails())
+
+
+def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):  # noqa: F811
+    judged = threading.Event()
+    monkeypatch.setattr("django_pgbus.tasks.executor._cancelled", lambda run: judged.set())
+    started(pool, "blocks")
+    assert inside.wait(PATIENCE)
+    started(pool, "fails_beside_a_call")
+    until(lambda: judged.is_set() or awaited.is_set())
+    stuck = pool.executor._watch.interrupt(float("inf"))
+    gate.set()
+    until(lambda: not asyncio.all_tasks(pool._loop))
+    assert (stuck, inside.is_set()) == ([], True)
+
+
+@task
+async def leaves_a_call_behind(number):
+    left = asyncio.ensure_future(sync_to_async(waits)())
+    await asyncio.to_thread(inside.wait, PATIENCE)
+    left.cancel()
+
+
+def test_a_run_has_succeeded_only_once_its_call_has_ended(pool, outcomes):  # noqa: F811
+    started(pool, "leaves_a_call_behind")
+    until(lambda: outcomes or awaited.is_set())
+    before = list(outcomes)
+    gate.set()
+    until(lambda: not asyncio.all_tasks(pool._loop))
+    assert (before, len(outcomes)) == ([], 1)

@@ -1,0 +1,145 @@
+"""What the handler of a stream does, and what is done to it, touches no other entry."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from contextvars import ContextVar
+from functools import wraps
+
+import pytest
+from asgiref.sync import sync_to_async
+from django.contrib.auth.models import Group
+from django.db import transaction
+from django.utils import timezone
+
+from django_pgbus.streams import groups, sweeps
+from tests.sessions import PATIENCE, until
+from tests.streams.following import a_group, a_stream
+from tests.streams.logs import age
+from tests.streams.producing import followed
+from tests.streams.test_following import _only_these, effects, failed, follow, pytestmark  # noqa: F401
+
+seen = []
+gate = threading.Event()
+tenant = ContextVar("tenant", default=None)
+
+
+@pytest.fixture(autouse=True)
+def _fresh():
+    seen.clear()
+    gate.clear()
+    yield
+    gate.set()
+
+
+def takes(entry):
+    seen.append(entry.position)
+
+
+@pytest.mark.parametrize("wrap", [wraps(takes), lambda wrapper: wrapper], ids=["wraps", "bare"])
+def test_a_decorator_above_consume_is_called(wrap, monkeypatch):
+    a_stream(entries=1)
+    inner = a_group(takes).func
+    monkeypatch.setitem(globals(), "takes", wrap(lambda entry: seen.append("around") or inner(entry)))
+    follow()
+    assert seen == ["around", 1]
+
+
+def test_another_function_of_the_same_name_is_not(monkeypatch):
+    a_stream(entries=1)
+    a_group(takes)
+    monkeypatch.setattr(activates, "__qualname__", "takes")
+    monkeypatch.setitem(globals(), "takes", activates)
+    follow()
+    assert seen == [1]
+
+
+def activates(entry):
+    seen.append((tenant.get(), timezone.get_current_timezone_name()))
+    tenant.set("A")
+    timezone.activate("Asia/Tokyo")
+
+
+async def aactivates(entry):
+    activates(entry)
+
+
+@pytest.mark.parametrize("handler", [activates, aactivates])
+def test_what_one_call_has_activated_is_not_there_for_the_next(handler):
+    a_stream(entries=2)
+    a_group(handler)
+    follow()
+    assert seen == [(None, timezone.get_default_timezone_name())] * 2
+
+
+def leaves_a_hook(entry):
+    transaction.on_commit(lambda: takes(entry) if entry.position > 1 else 1 / 0)
+
+
+def test_a_hook_that_fails_spares_those_of_the_other_entries():
+    a_stream(entries=3)
+    a_group(leaves_a_hook, transactional=True)
+    follow()
+    assert (seen, failed()) == ([2, 3], [])
+
+
+def points_nowhere(entry):
+    group = Group.objects.create(name=str(entry.position))
+    if entry.position == 2:
+        Group.permissions.through.objects.create(group=group, permission_id=10**8)
+
+
+def test_a_constraint_that_is_checked_at_the_commit_fails_its_own_entry():
+    a_stream(entries=3)
+    a_group(points_nowhere, transactional=True, max_attempts=1)
+    follow()
+    assert effects() == [1, 3]
+    assert [(one.position, one.exception) for one in failed()] == [(2, "django.db.utils.IntegrityError")]
+
+
+async def sleeps(entry):
+    takes(entry)
+    await asyncio.sleep(PATIENCE / 2)
+    seen.append("went on")
+
+
+def test_an_async_handler_is_cancelled_when_its_lease_is_lost():
+    a_stream(entries=2)
+    with followed(a_group(sleeps)) as worker:
+        until(lambda: worker.steps() or seen)
+        groups.rewind("ledger", "totals", 0)
+        worker.follower.renew()
+        until(lambda: worker.lane.ended)
+        assert (seen, worker.lane.ended[0].handled.lost) == ([1], True)
+
+
+async def hangs(entry):
+    await sync_to_async(lambda: takes(entry) or gate.wait(PATIENCE))()
+
+
+def test_an_async_handler_past_its_hard_limit_is_stuck_until_it_ends():
+    a_stream(entries=1)
+    with followed(a_group(hangs, timeout=60)) as worker:
+        until(lambda: worker.steps() or seen)
+        assert worker.lane._watch.interrupt(float("inf")) == worker.lane.held()
+        gate.set()
+        until(lambda: worker.lane.ended)
+        assert worker.lane._watch.interrupt(float("inf")) == []
+
+
+def fails_twice(entry):
+    if entry.position in {2, 22}:
+        raise ValueError
+
+
+def test_a_rewind_keeps_the_dead_letter_that_has_the_only_copy_of_its_entry():
+    stream = a_stream(entries=25, partition_size=10, retention=86400)
+    a_group(fails_twice, max_attempts=1)
+    follow()
+    groups.roll_forward()
+    sweeps.make_partitions_ahead()
+    age(stream, 2 * 86400)
+    assert sweeps.drop_old_partitions() == 2
+    groups.rewind("ledger", "totals", 0)
+    assert [one.position for one in failed()] == [2]
