@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 from datetime import timedelta
+from itertools import pairwise
+from statistics import median
 
 import pytest
 from django.db import connection
@@ -154,15 +156,19 @@ def test_an_idle_worker_asks_little_and_writes_one_row_per_beat(runworker):
     # A session that rests tells its numbers after ten seconds.
     until(lambda: numbers()["pgbus_archive"] > at_first["pgbus_archive"])
     wait(2)
-    before = numbers()
-    wait(length)
-    after = numbers()
-    asked = after.pop("asked") - before.pop("asked")
-    written = {name: n - before[name] for name, n in after.items() if n != before[name]}
-    print(f"two idle processes in {length:g} s: {asked / 2 / length:.2f} transactions/s each; rows written {written}")
+    looks = [(time.monotonic(), numbers())]
+    while time.monotonic() < looks[0][0] + length:
+        wait(1)
+        looks.append((time.monotonic(), numbers()))
+    # What sessions tell late, of the start or of our own asking through a pooler, comes in one of these seconds.
+    asked = median((now["asked"] - was["asked"]) / (at - since) for (since, was), (at, now) in pairwise(looks))
+    (began, before), (ended, after) = looks[0], looks[-1]
+    length = ended - began
+    written = {name: n - before[name] for name, n in after.items() if n != before[name] and name != "asked"}
+    print(f"two idle processes in {length:.1f} s: {asked / 2:.2f} transactions/s each; rows written {written}")
     assert set(written) <= {"pgbus_workers", "pgbus_election"}
     assert length / beat <= written["pgbus_workers"] <= 2 * (length / beat + 3)
     assert written.get("pgbus_election", 0) <= length / beat + 3
-    # A poll and a beat per second each, the election and the sweeps of one of them, ours, and what is told late.
-    assert asked <= 2 * length * 12
+    # A poll and a beat per second each, the election and the sweeps of one of them, and ours.
+    assert asked <= 2 * 10
     assert worker.stop() == 0
