@@ -55,7 +55,7 @@ EVENTS: Final = (
         guard="A silent claim is taken over while its holder's delivery is still the newest of its message.",
         rule="5.4",
         edits=(
-            Edit("tasks.lifecycle._claim_events", "    if silent and ", "    if False and "),
+            Edit("tasks.lifecycle._claim_events", "list(all_or_each(silent, fence_out))", "pass"),
             Edit("idempotency.sql.TAKE", "AND message.leased_until IS NOT NULL", "AND false"),
         ),
         tests=(

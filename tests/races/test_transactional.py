@@ -160,6 +160,7 @@ def test_a_hook_that_fails_after_the_commit_changes_nothing(job, hook):
     assert [one["part"] for one in said] == ["on_commit() of tests.races.effects.effect"]
 
 
+@pytest.mark.proves("a-run-ends-at-its-timeout")
 def test_a_hook_that_outlasts_the_hard_limit_is_stuck():
     effects.effect_in_time.enqueue(7)
     delivery, watch, stuck = claim_one(), Watch(), []
