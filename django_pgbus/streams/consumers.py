@@ -90,11 +90,10 @@ class Consumer:
             named = imported(self.path, "handler of a stream")
         except ImportError:
             return self
-        same_name = getattr(named, "__qualname__", None) == self.func.__qualname__
-        is_another = same_name and inspect.unwrap(named) is not inspect.unwrap(
-            self.func
-        )  # defined under that name later
-        return self if is_another or not callable(named) else replace(self, func=named)
+        # Without a trace of it, a function of the same name is another: one defined later, or the one that it wraps.
+        is_namesake = getattr(named, "__qualname__", None) == self.func.__qualname__
+        wraps_it = inspect.unwrap(named, stop=lambda func: func is self.func) is self.func
+        return replace(self, func=named) if callable(named) and (wraps_it or not is_namesake) else self
 
 
 # What has been declared in this process, by stream and group.

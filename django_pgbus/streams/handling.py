@@ -31,7 +31,7 @@ from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.postgres.leftovers import as_it_was, guarded
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import exceptions, keys, leases
-from django_pgbus.streams.consumers import ONE_BY_ONE, Consumer
+from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.leases import Failure, Range, Row
@@ -46,6 +46,9 @@ CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of
 STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
 PATIENCE: Final = 2.0  # seconds that a range waits for keys of a lower one; then its entries wait on their own
 LOOK_AT_LEASE: Final = 0.05  # seconds between two looks whether an async run has lost it
+LONGEST_BACKLOG: Final = (
+    500  # entries of one run: the statement that ends it takes time by the square of those that stay
+)
 NOT_ITS_TURN: Final = 0.25  # seconds until an entry asks again whether another of its key runs
 
 
@@ -101,6 +104,7 @@ class _Range:
         self.failures: dict[int, Failure] = {}
         self.failed_keys: set[str] = set()
         self.handled = 0
+        self.failed_at_commit = False  # by a deferred constraint, say: no entry's failure unless each is checked
         self.stopped_at: int | None = None  # the first position that was not begun
 
     # --- what became of it ----------------------------------------------------------------------------
@@ -181,7 +185,8 @@ class _Range:
                     call(self.consumer, [entry], self.held, self.around)
                     if savepoints:
                         _check_unspoilt()
-                        connections[database()].check_constraints()  # At the commit it would be nobody's failure.
+                    if savepoints and self.failed_at_commit:  # Only then: it defers all that can be deferred.
+                        connections[database()].check_constraints()
             except TaskSuperseded as error:
                 raise LeaseLost from error
             except BaseException as error:
@@ -252,7 +257,7 @@ def _in_order(run: _Range, entries: list[Entry]) -> None:
     rest = entries
     deadline = time.monotonic() + PATIENCE
     while rest:
-        blocked = keys.blocked(run.held.group, run.low, _keys_of(run, rest))
+        blocked = keys.blocked(run.held.group, run.low, _keys_of(run, rest), first=min(run.rows))
         over = time.monotonic() > deadline
         now, later = [], []
         for entry in rest:
@@ -289,7 +294,7 @@ def _free(run: _Range, entries: list[Entry]) -> list[Entry]:
         return entries
     deadline = time.monotonic() + PATIENCE
     while True:
-        blocked = keys.blocked(run.held.group, run.low, _keys_of(run, entries))
+        blocked = keys.blocked(run.held.group, run.low, _keys_of(run, entries), first=min(run.rows, default=0))
         if not blocked.by_range or time.monotonic() > deadline or not run.around.wait():
             break
     for entry in entries:
@@ -306,7 +311,7 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
     while True:
         run.forget()
         run.failures.update(before)
-        session, committed = None, threading.Event()
+        session, commits, committed = None, False, threading.Event()
         try:
             with transaction.atomic(using=database()):
                 session = connections[database()].connection
@@ -323,6 +328,7 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
                 if not run.end(result):
                     raise LeaseLost
                 keep_hooks_apart(connections[database()], partial(announce, f"on_commit() of {run.consumer.path}"))
+                commits = True
             return result
         except TaskSuperseded as error:
             raise LeaseLost from error
@@ -339,9 +345,9 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
             if is_conflict(error) and conflicts < CONFLICTS:
                 conflicts += 1
                 continue
-            if alone:
+            if alone and (run.failed_at_commit or not commits):
                 raise  # Not of an entry: those were caught.
-            alone = True
+            alone, run.failed_at_commit = True, commits
 
 
 @traced
@@ -363,7 +369,7 @@ def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str 
         return "waits" if exceptions.hand_back(alone, NOT_ITS_TURN) else "lost"
     if alone.suspect:
         exceptions.release_backlog(alone)
-    rows = exceptions.gather_backlog(alone, max(consumer.limit, ONE_BY_ONE))
+    rows = exceptions.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
     if rows and len(rows) == len(
         alone.backlog
     ):  # Else retention has dropped some: they lapse, and are tried one by one.
@@ -413,6 +419,7 @@ def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings
             call(consumer, [entry], alone, around)
             if not exceptions.done(alone):
                 raise LeaseLost
+            keep_hooks_apart(connections[database()], partial(announce, f"on_commit() of {consumer.path}"))
         return "done"
     except (LeaseLost, TaskSuperseded):
         return "lost"
@@ -516,7 +523,7 @@ async def _within(consumer: Consumer, argument: Any, held: Range | Alone) -> Non
         async with limit:
             await consumer.func(argument)
     except Exception as error:
-        if limit.expired() and held.is_lost:
+        if watching.done():  # Not `is_lost`: a beat may have renewed it since.
             raise TaskSuperseded("Its lease is lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):
             raise TaskTimeout(f"It ran for more than {consumer.timeout:g} seconds.") from error

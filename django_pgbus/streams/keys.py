@@ -25,10 +25,14 @@ def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
     sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 
-def blocked(group: GroupId, low: int, keys: Iterable[str]) -> Blocked:
-    """Return which of these keys somebody is ahead with, seen from a range that begins after `low`."""
+def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> Blocked:
+    """
+    Return which of these keys somebody is ahead with, seen from a range that begins after `low`.
+
+    Between that and its `first` entry there may be dead letters of entries that the log has dropped, and a rewind has kept.
+    """
     found = Blocked()
     if wanted := sorted(set(keys)):
-        for key, by_exception in sql.BLOCKED_KEYS.tuples(group=group.id, low=low, keys=wanted):
+        for key, by_exception in sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=wanted):
             (found.by_exception if by_exception else found.by_range).add(key)
     return found

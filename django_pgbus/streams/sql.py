@@ -399,7 +399,7 @@ BLOCKED_KEYS = Statement(
                SELECT FROM pgbus_stream_exceptions AS exception
                WHERE exception.group_id = %(group)s::bigint
                  AND exception.key = wanted.key
-                 AND exception.position <= %(low)s::bigint
+                 AND exception.position < %(first)s::bigint
                  AND exception.status IN ('ready', 'running')
            ) AS by_exception
     FROM unnest(%(keys)s::text[]) AS wanted (key)
@@ -407,7 +407,7 @@ BLOCKED_KEYS = Statement(
               SELECT FROM pgbus_stream_exceptions AS exception
               WHERE exception.group_id = %(group)s::bigint
                 AND exception.key = wanted.key
-                AND exception.position <= %(low)s::bigint
+                AND exception.position < %(first)s::bigint
                 AND exception.status IN ('ready', 'running')
           )
        OR EXISTS (

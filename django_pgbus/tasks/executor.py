@@ -184,13 +184,9 @@ class Executor:
         with self._watch.awaiting(run.delivery, timeout, self._armed):
             try:
                 return await _within(timeout, runnable.func(*positional, **call.kwargs))
-            except BaseException:
-                for one in list(calls):
-                    one.cancel()  # Those that have not begun.
-                raise
             finally:
-                if running := [one for one in list(calls) if one.running()]:
-                    await _in_peace(sync_calls.ended(running))
+                if calls:
+                    await _in_peace(sync_calls.ended(calls))
 
     def _run_transactional(self, run: Run) -> Outcome:
         """

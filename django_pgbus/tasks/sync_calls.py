@@ -39,5 +39,6 @@ def noted() -> set[Future[Any]]:
 
 
 async def ended(calls: Iterable[Future[Any]]) -> None:
-    """Return when they have ended, however."""
-    await asyncio.gather(*map(asyncio.wrap_future, calls), return_exceptions=True)
+    """Return when those that run have ended, however; those that have not begun may be behind another run's."""
+    running = [asyncio.wrap_future(call) for call in list(calls) if call.running()]
+    await asyncio.gather(*running, return_exceptions=True)

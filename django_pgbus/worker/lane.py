@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from queue import SimpleQueue
 from typing import Final
 
+from django.core.cache import caches
 from django.db import connections
 
 from django_pgbus import signals
@@ -153,6 +154,8 @@ class Lane:
         return self._watch.awaiting(held, timeout, self._armed)
 
     def _work(self) -> None:
+        with contextlib.suppress(Exception):
+            caches.all()  # Each call has a copy of this context: made there, each would connect anew.
         while (job := self._next()) is not None:
             began = time.monotonic()
             handled: Handled | str | None = None

@@ -72,8 +72,8 @@ def a_backlog(**options: Any) -> tuple[Worker, Worker]:
 def test_a_handler_of_batches_gets_a_backlog_in_batches(transactional):
     one, _ = a_backlog(transactional=transactional)
     batches = []
-    (first,) = claimed(one)
-    handled(one, first, lambda entries: batches.append([entry.position for entry in entries]), batch_size=3)
+    while found := claimed(one):
+        handled(one, found[0], lambda entries: batches.append([entry.position for entry in entries]), batch_size=3)
     assert (batches, waiting()) == ([[2, 3, 4], [5, 6]], {})
 
 

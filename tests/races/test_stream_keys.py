@@ -27,7 +27,7 @@ seen: list[int] = []
 broken: set[int] = set()
 
 HELD_BY_A_RANGE = "lease.low < %(low)s::bigint", "false"
-HELD_BY_AN_ENTRY = "exception.position <= %(low)s::bigint", "false"
+HELD_BY_AN_ENTRY = "exception.position < %(first)s::bigint", "false"
 
 
 @pytest.fixture(autouse=True)
@@ -220,7 +220,7 @@ def test_who_claims_next_sees_the_keys():
 
         one.claim(end)
         upper = claiming[0].result()
-    assert keys.blocked(other.claimer.group, upper.low, ["a", "c"]).by_range == {"a"}
+    assert keys.blocked(other.claimer.group, upper.low, ["a", "c"], first=upper.low + 1).by_range == {"a"}
 
 
 # --- an entry that failed ---------------------------------------------------------------------------------
@@ -322,11 +322,11 @@ def test_a_range_that_is_claimed_again_keeps_its_keys():
     execute("UPDATE pgbus_stream_leases SET until = statement_timestamp() - interval '1 s' WHERE low = 0")
     again = leases.reclaim(other.claimer.group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4())
     assert again is not None
-    assert keys.blocked(other.claimer.group, upper.low, ["a"]).by_range == {"a"}
+    assert keys.blocked(other.claimer.group, upper.low, ["a"], first=upper.low + 1).by_range == {"a"}
     assert not leases.commit(lower.token)
-    assert keys.blocked(other.claimer.group, upper.low, ["a"]).by_range == {"a"}
+    assert keys.blocked(other.claimer.group, upper.low, ["a"], first=upper.low + 1).by_range == {"a"}
     leases.commit(again.token)
-    assert "a" not in keys.blocked(other.claimer.group, upper.low, ["a"])
+    assert "a" not in keys.blocked(other.claimer.group, upper.low, ["a"], first=upper.low + 1)
 
 
 def test_a_range_that_is_taken_apart_keeps_the_order_of_its_keys():
@@ -346,7 +346,7 @@ def test_what_is_handed_back_keeps_its_keys():
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
     leases.hand_back(lower.token, 1)
-    assert keys.blocked(other.claimer.group, upper.low, ["a", "b"]).by_range == {"a", "b"}
+    assert keys.blocked(other.claimer.group, upper.low, ["a", "b"], first=upper.low + 1).by_range == {"a", "b"}
     rest = leases.reclaim(one.claimer.group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4())
     assert (rest.low, rest.high, rest.reclaims) == (1, 2, 0)
     leases.commit(rest.token)

@@ -10,11 +10,12 @@ from functools import wraps
 import pytest
 from asgiref.sync import sync_to_async
 from django.contrib.auth.models import Group
+from django.core.cache import caches
 from django.db import transaction
 from django.utils import timezone
 
 from django_pgbus.streams import groups, sweeps
-from tests.sessions import PATIENCE, until
+from tests.sessions import PATIENCE, execute, until
 from tests.streams.following import a_group, a_stream
 from tests.streams.logs import age
 from tests.streams.producing import followed
@@ -53,6 +54,24 @@ def test_another_function_of_the_same_name_is_not(monkeypatch):
     monkeypatch.setitem(globals(), "takes", activates)
     follow()
     assert seen == [1]
+
+
+def test_a_wrapper_that_was_given_to_consume_stays():
+    a_stream(entries=1)
+    a_group(wraps(takes)(lambda entry: seen.append("around") or takes(entry)))
+    follow()
+    assert seen == ["around", 1]
+
+
+def uses_the_cache(entry):
+    seen.append(caches["default"])
+
+
+def test_calls_share_their_connection_to_a_cache():
+    a_stream(entries=2)
+    a_group(uses_the_cache)
+    follow()
+    assert seen[0] is seen[1]
 
 
 def activates(entry):
@@ -134,13 +153,24 @@ def fails_twice(entry):
         raise ValueError
 
 
-def test_a_rewind_keeps_the_dead_letter_that_has_the_only_copy_of_its_entry():
+def rewound_past_what_is_kept(**options):
     stream = a_stream(entries=25, partition_size=10, retention=86400)
-    a_group(fails_twice, max_attempts=1)
+    a_group(fails_twice, max_attempts=1, **options)
     follow()
     groups.roll_forward()
     sweeps.make_partitions_ahead()
     age(stream, 2 * 86400)
     assert sweeps.drop_old_partitions() == 2
     groups.rewind("ledger", "totals", 0)
+
+
+def test_a_rewind_keeps_the_dead_letter_that_has_the_only_copy_of_its_entry():
+    rewound_past_what_is_kept()
     assert [one.position for one in failed()] == [2]
+
+
+def test_redriven_after_a_rewind_it_holds_back_its_key_in_a_range_that_begins_below_it():
+    rewound_past_what_is_kept(key=lambda entry: "a")
+    execute("UPDATE pgbus_stream_exceptions SET status = 'running', until = now() + interval '1 h'")
+    follow()
+    assert [(one.position, one.attempts) for one in failed(status="ready")] == [(n, 0) for n in range(20, 26)]

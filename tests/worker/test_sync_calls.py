@@ -127,11 +127,11 @@ def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool,
     started(pool, "blocks")
     assert inside.wait(PATIENCE)
     started(pool, "fails_beside_a_call")
-    until(lambda: judged.is_set() or awaited.is_set())
+    judged.wait(PATIENCE / 2)
     stuck = pool.executor._watch.interrupt(float("inf"))
     gate.set()
     until(lambda: not asyncio.all_tasks(pool._loop))
-    assert (stuck, inside.is_set()) == ([], True)
+    assert (stuck, inside.is_set()) == ([], False), "and the call is left to take place"
 
 
 @task
