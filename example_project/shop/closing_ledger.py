@@ -34,6 +34,7 @@ def _add_entries(closing: Closing) -> None:
         last = entries[-1].position
         found.update(entry.payload["order_id"] for entry in entries)
         worth += sum(Decimal(entry.payload["amount"]) for entry in entries)
-    closing.add("entries of the ledger", found.total(), f"in {ledger.head():,} positions: the others were rolled back")
+    holes = ledger.head() - found.total()
+    closing.add("entries of the ledger", found.total(), f"{holes:,} more were rolled back" if holes else "")
     closing.add("  amount of them", worth)
     closing.require("orders in the ledger", found, Counter(Order.objects.values_list("pk", flat=True)))

@@ -163,7 +163,7 @@ def tell(closing: Closing, progress: Progress) -> None:
     for entry in closing.entries:
         progress.say(f"  {entry.label:<34}{entry.value:>12}  {entry.note}".rstrip())
     if closing.reasons:
-        progress.say("\nDead letters")
+        progress.say("\nDead letters (the sample has broken rows and mailboxes on purpose)")
         for reason in closing.reasons:
             progress.say(f"  {reason}")
     for problem in closing.problems:

@@ -44,6 +44,7 @@ class Command(BaseCommand):
     def handle(self, **options: Any) -> None:
         """Give the demonstration."""
         signal.signal(signal.SIGTERM, lambda *received: sys.exit(143))  # so that the workers are stopped
+        signal.signal(signal.SIGINT, _interrupt_once)
         plan = Plan(**{name: options[name] for name in ("file", "workers", "chunk", "kill_every", "serve", "address")})
         try:
             adds_up = run(plan, self.stdout)
@@ -53,6 +54,11 @@ class Command(BaseCommand):
             raise CommandError("Interrupted.", returncode=130) from None
         if not adds_up:
             raise CommandError("Not everything adds up.")
+
+
+def _interrupt_once(*received: object) -> None:
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # A second Ctrl-C would leave workers that were not told yet.
+    raise KeyboardInterrupt
 
 
 def seconds(text: str) -> float:
