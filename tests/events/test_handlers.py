@@ -374,11 +374,13 @@ class TestRunning:
 
     @pytest.mark.proves("each-handler-has-its-own-copy")
     def test_one_handler_s_failure_repeats_only_itself(self):
-        publish("examples.chain.second")
-        publish("examples.fails")
-        run_all()
-        assert Delayed.objects.get().task == path_of(examples.fails)
-        assert Archived.objects.filter(task=path_of(ends), topic="examples.chain.second").count() == 1
+        subscriptions.declare([examples.a_handler(path_of(note), "examples.fails")])
+        assert publish("examples.fails") == 2
+        assert sorted(type(outcome).__name__ for outcome in run_all()) == ["PutOff", "Success"]
+        make_due(Delayed.objects.get().id)
+        lifecycle.move_due(["@events"])
+        assert [outcome.delivery.task for outcome in run_all()] == [path_of(examples.fails)]
+        assert [one.task for one in Archived.objects.all()] == [path_of(note)]
 
     def test_its_own_backoff_is_asked_with_the_event_and_may_give_up(self):
         publish("examples.fails", event_id=(id := uuid.uuid4()))

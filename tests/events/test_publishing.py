@@ -246,7 +246,7 @@ def own_id() -> UUID:
 
 def test_what_was_published_reads_back_as_it_was_written():
     many_handlers(1, "orders")
-    payload = {"näme": [1, 2.5, None, True, "\\u0000 \U0001f600"], "nested": {"a": [{}]}}
+    payload = {"näme": [1, 2.5, None, True, "\\u0000 \U0001f600\r\n"], "nested": {"a": [{}]}}
     publish("orders", payload, headers={"tenant": "ä", "n": 1})
     (event,) = map(event_of, take())
     assert (event.payload, event.headers, event.topic, event.attempt) == (
@@ -556,3 +556,13 @@ def test_it_is_published_where_our_tables_are_whatever_else_is_open():
     with transaction.atomic(using="other"), CaptureQueriesContext(connections["other"]) as queries:
         assert publish("orders") == 1
     assert not [query for query in queries if "pgbus" in query["sql"]]
+
+
+@pytest.mark.django_db(transaction=True, databases=["default", "other"], available_apps=["django_pgbus"])
+def test_workers_are_woken_by_the_commit_where_our_tables_are(notes):
+    many_handlers(1, "orders")
+    with transaction.atomic():
+        with transaction.atomic(using="other"):
+            publish("orders")
+        assert not notes
+    assert len(notes) == 1

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import json
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 from django.core.management import call_command
-from django.db import OperationalError, transaction
+from django.db import OperationalError, connection, transaction
 
 from django_pgbus.models import Level as LevelRow
+from django_pgbus.postgres.listen import CHANNEL
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.line import COMMITTED, claim_one, give_up, hand_back, lapse, put, release, work
-from tests.sessions import sessions, until
+from tests.sessions import PATIENCE, sessions, until
 
 pytestmark = COMMITTED
 
@@ -46,6 +49,16 @@ def test_a_note_names_queue_priority_and_lowest_position(notes):
     with sessions() as other:
         ((lowest,),) = other.sql("SELECT min(position) FROM pgbus_messages")
     assert notes == [["ready", "mail", 7, False, lowest]]
+
+
+@pytest.mark.needs_session("it listens")
+def test_a_payload_need_not_fit_into_a_notification():
+    asked = replace(work(), payload=json.dumps({"args": ["x" * 100_000], "kwargs": {}}))
+    with sessions() as listener:
+        listener.sql(f"LISTEN {CHANNEL}")
+        lifecycle.enqueue_many(asked, [asked.payload])
+        (heard,) = listener.do(lambda: list(connection.connection.notifies(timeout=PATIENCE, stop_after=1)))
+    assert len(heard.payload) < 200 < len(claim_one().payload)
 
 
 def test_sends_that_follow_closely_are_not_told_again(notes, clock):

@@ -61,6 +61,13 @@ def test_a_job_that_was_enqueued_this_moment_stalls_nothing(well: Worker) -> Non
     assert verdict().status is Status.OK
 
 
+def test_a_job_that_is_tried_again_waits_from_then_on(well: Worker) -> None:
+    long_ago = rows.now() - timedelta(hours=1)
+    rows.a_message(attempts=2, enqueued_at=long_ago)
+    rows.a_delayed(attempts=2, enqueued_at=long_ago, reason="retry")
+    assert verdict().status is Status.OK
+
+
 def test_workers_that_are_busy_stall_nothing(well: Worker) -> None:
     waits(200)
     rows.a_running(well.id)
