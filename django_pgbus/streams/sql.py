@@ -897,7 +897,7 @@ DROP_EXCEPTIONS = LogStatement(
               OR EXISTS (SELECT FROM pgbus_stream_0 AS entry WHERE entry.position = exception.position OFFSET 0)
           )
         ORDER BY exception.id
-        FOR UPDATE
+        FOR UPDATE OF exception
     )
     DELETE FROM pgbus_stream_exceptions AS exception
     WHERE exception.id = ANY (ARRAY(SELECT id FROM above))
