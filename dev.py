@@ -6,9 +6,9 @@ Set up a development environment and run something in it. Needs Python 3.11 or n
     python3 dev.py test   [arguments of pytest]
     python3 dev.py lint
     python3 dev.py docs   [arguments of sphinx-build]
-    python3 dev.py bench  [arguments of tests/benchmarks/run.py]
-    python3 dev.py chaos  [arguments of tests/chaos/run.py]
-    python3 dev.py soak   [arguments of tests/chaos/run.py soak]
+    python3 dev.py bench  [arguments of tools/benchmarks/run.py]
+    python3 dev.py chaos  [arguments of tools/chaos/run.py]
+    python3 dev.py soak   [arguments of tools/chaos/run.py soak]
     python3 dev.py evidence [guards sabotages chaos benchmarks soak page: the records of the documentation to make anew]
     python3 dev.py run    [arguments of python: any program of tests/ or docs/]
     python3 dev.py tox    [arguments of tox]
@@ -68,9 +68,9 @@ COMMANDS = {
         [["python", "-m", "sphinx", "-W", "-b", "html", "docs", "docs/_build/html"]],
         {"PGBUS_EMBEDDED": "0"},
     ),
-    "bench": ("pool,orjson", "test", [["python", "tests/benchmarks/run.py"]], {}),
-    "chaos": ("pool,orjson", "test", [["python", "tests/chaos/run.py"]], {}),
-    "soak": ("pool,orjson", "test", [["python", "tests/chaos/run.py", "soak"]], {}),
+    "bench": ("pool,orjson", "test", [["python", "tools/benchmarks/run.py"]], {}),
+    "chaos": ("pool,orjson", "test", [["python", "tools/chaos/run.py"]], {}),
+    "soak": ("pool,orjson", "test", [["python", "tools/chaos/run.py", "soak"]], {}),
     "run": ("pool,orjson", "test", [["python"]], {}),
     "evidence": ("pool,orjson", "test", [["python", "-m", "tests.evidence.run"]], {}),
     "tox": ("pool", "tox", [["python", "-m", "tox"]], {"UV_PYTHON_DOWNLOADS": "never"}),

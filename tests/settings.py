@@ -9,7 +9,7 @@ The settings of the test project, and of the tools that import settings (mypy, S
     PGBUS_TEST_UNFOLD=1              django-unfold is among the apps
     PGBUS_TEST_SERVER_SIDE_BINDING=1, PGBUS_TEST_POOL=1      the suite once more with that option of psycopg
     PGBUS_TEST_ORDERS                the file of 6,919 real orders: the demonstration is given with it too, which takes long
-    PGBUS_TEST_DIRECT_URL            DATABASE_URL is a transaction pooler, and this is the server behind it (tests/pooler)
+    PGBUS_TEST_DIRECT_URL            DATABASE_URL is a transaction pooler, and this is the server behind it (tools/pooler)
 """
 
 from __future__ import annotations

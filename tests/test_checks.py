@@ -207,7 +207,6 @@ def test_autocommit_off(alias):
     assert "woken by polling only" in found()["pgbus.W009"]
 
 
-@pytest.mark.proves("no-common-transaction-is-said")
 def test_transactional_tasks_and_models_elsewhere(settings, monkeypatch):
     monkeypatch.setattr(task_checks, "transactional_paths", {"shop.tasks.pay"})
     assert found() == {}
@@ -217,7 +216,6 @@ def test_transactional_tasks_and_models_elsewhere(settings, monkeypatch):
     assert "where the project has no models" in found()["pgbus.E010"]
 
 
-@pytest.mark.proves("no-common-transaction-is-said")
 def test_ordinary_tasks_and_models_elsewhere(settings):
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
     assert "stored on 'default', auth.User elsewhere" in found()["pgbus.W011"]

@@ -59,7 +59,6 @@ def test_redrive_puts_a_dead_letter_back_into_the_line_and_shows_it_there(places
 
 
 @pytest.mark.parametrize("decision", ["redrive", "discard"])
-@pytest.mark.proves("no-decision-without-its-log-entry")
 def test_the_log_names_who_decided(decision: str, places: Places, admin_user: Any, login: Login) -> None:
     decide(login(is_superuser=True), places.dead, decision)
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
@@ -90,7 +89,6 @@ def test_discard_marks_what_runs(places: Places, admin_client: Client) -> None:
     assert "discarding" in response.content.decode()
 
 
-@pytest.mark.proves("nothing-happens-before-the-confirmation")
 def test_a_confirmation_names_the_number_and_the_jobs(places: Places, admin_client: Client) -> None:
     letters = [places.dead, *(rows.a_dead_letter() for _ in range(24))]
     response = select(admin_client, "deadletter", "redrive", letters, index=0)
@@ -348,7 +346,6 @@ def no_log(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(type(LogEntry.objects), "log_actions", refuse)
 
 
-@pytest.mark.proves("no-decision-without-its-log-entry")
 @pytest.mark.usefixtures("no_log")
 def test_without_its_log_entry_nothing_is_retried(places: Places, admin_client: Client) -> None:
     with pytest.raises(RuntimeError, match="no log"):
@@ -356,7 +353,6 @@ def test_without_its_log_entry_nothing_is_retried(places: Places, admin_client: 
     assert DeadLetter.objects.filter(pk=places.dead.pk).exists()
 
 
-@pytest.mark.proves("no-decision-without-its-log-entry")
 @pytest.mark.usefixtures("no_log")
 @pytest.mark.parametrize("which", ["ready", "delayed", "dead"])
 def test_without_its_log_entry_nothing_is_discarded(which: str, places: Places, admin_client: Client) -> None:

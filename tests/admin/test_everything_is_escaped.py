@@ -21,9 +21,9 @@ from django.test import Client
 from django_pgbus.models import StreamLog
 from tests.admin.markup import ESCAPED, harmless
 from tests.admin.rows import now
-from tests.scale import pages
-from tests.scale.pages import Examples, Page, every_page
-from tests.scale.seed import seed
+from tools.scale import pages
+from tools.scale.pages import Examples, Page, every_page
+from tools.scale.seed import seed
 
 pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 
@@ -147,7 +147,6 @@ def of_admin() -> list[Page]:
     return [page for page in every_page() if page.address.startswith("/admin/") and page.status == 200]
 
 
-@pytest.mark.proves("nothing-from-outside-is-markup")
 def test_on_every_page(client: Client) -> None:
     told = {}
     for page in of_admin():
@@ -184,7 +183,6 @@ def test_in_what_is_asked_for(client: Client) -> None:
             harmless(client, f"{path}?{asked}", status={200, 400})
 
 
-@pytest.mark.proves("nothing-from-outside-is-markup")
 def test_in_what_a_decision_tells_and_the_log_keeps(client: Client) -> None:
     for page in of_admin():
         if page.name.split()[0].endswith(("_changelist", "_change", "_history", "_entry")) or "pgbus" not in page.name:

@@ -70,7 +70,6 @@ def test_the_state_is_said_in_words(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("name", ["default", "a/b", "mail.receipts", "100%", "Grüße", "with space", "_5F", "a?b#c"])
-@pytest.mark.proves("pause-holds-within-a-poll")
 def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Client, admin_user: Any) -> None:
     rows.a_message(queue=name)
     response = switch(admin_client, "pause", name)
@@ -87,14 +86,12 @@ def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Clie
     ]
 
 
-@pytest.mark.proves("no-decision-without-its-log-entry")
 def test_the_log_names_who_paused(admin_user: Any, login: Login) -> None:
     rows.a_message()
     switch(login(is_superuser=True), "pause", "default")
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
-@pytest.mark.proves("no-decision-without-its-log-entry")
 def test_without_its_log_entry_no_queue_is_paused(admin_client: Client) -> None:
     rows.a_message()
     refused = mock.patch.object(type(LogEntry.objects), "log_actions", side_effect=RuntimeError("no log"))

@@ -8,10 +8,10 @@ from django.contrib.auth import get_user_model
 from django.db import transaction
 from django.urls import path
 
-from tests.scale import pages
-from tests.scale.measure import MOST_QUERIES, Visit, visit_all
-from tests.scale.pages import NoExample, every_page
-from tests.scale.seed import analyze, seed
+from tools.scale import pages
+from tools.scale.measure import MOST_QUERIES, Visit, visit_all
+from tools.scale.pages import NoExample, every_page
+from tools.scale.seed import analyze, seed
 
 FEW, MANY = 200, 2000
 
@@ -27,7 +27,6 @@ def visited(rows: int) -> dict[str, Visit]:
     return found
 
 
-@pytest.mark.proves("pages-are-bounded")
 @pytest.mark.timeout(300)
 @pytest.mark.django_db
 def test_every_page_answers_and_asks_as_often_over_many_rows() -> None:

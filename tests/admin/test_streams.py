@@ -143,7 +143,6 @@ def test_a_group_that_routes_is_as_far_as_its_mark() -> None:
     assert only(stream).committed == 7
 
 
-@pytest.mark.proves("a-group-says-what-holds-it")
 def test_lag_is_in_entries_and_in_seconds() -> None:
     stream = a_stream(entries=10)
     age(stream, timedelta(hours=1), up_to=6)
@@ -182,7 +181,6 @@ def test_a_group_that_is_done_is_caught_up() -> None:
     assert (standing(stream).kind, str(standing(stream).state)) == (Kind.READY, "caught up")
 
 
-@pytest.mark.proves("a-group-says-what-holds-it")
 def test_an_open_range_is_told_with_its_worker() -> None:
     worker = rows.a_worker(name="shop-7")
     stream = a_stream(entries=10)
@@ -196,7 +194,6 @@ def test_an_open_range_is_told_with_its_worker() -> None:
     assert "the next that claims takes them" in held(stream)
 
 
-@pytest.mark.proves("a-group-says-what-holds-it")
 def test_a_failed_entry_is_told_with_its_time() -> None:
     stream = a_stream(entries=10)
     failed = a_failed(a_group(stream, claimed=10, committed=2), 3)
@@ -224,7 +221,6 @@ def test_what_is_lowest_is_told_first() -> None:
     assert [type(hold) for hold in only(stream).holds] == [HeldByEntry, HeldByLease, HeldByHole]
 
 
-@pytest.mark.proves("a-group-says-what-holds-it")
 @pytest.mark.django_db(transaction=True)
 def test_a_hole_is_told_with_the_oldest_transaction() -> None:
     if server_is_shared():

@@ -34,7 +34,6 @@ def pages_read(floor: int) -> int:
     return sum(top[f"{whose} {how} Blocks"] for whose in ("Shared", "Local") for how in ("Hit", "Read"))
 
 
-@pytest.mark.proves("dead-rows-are-not-walked-over")
 def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
     line = Line()
     with sessions(2) as (reader, worker):
@@ -53,7 +52,6 @@ def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.proves("a-claim-reads-what-it-takes")
 def test_a_claim_reads_hardly_more_before_a_million_rows_than_before_a_thousand():
     fill = "INSERT INTO pgbus_messages (queue, task, payload) SELECT 'default', 't', '{}' FROM generate_series(1, %s)"
     with sessions() as worker:

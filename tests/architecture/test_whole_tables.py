@@ -143,7 +143,6 @@ def is_search(scan):
     return bool(re.search(rf"\({first}\b(?! IS NOT NULL)", scan["Index Cond"]))
 
 
-@pytest.mark.proves("every-statement-finds-its-rows-by-an-index")
 @pytest.mark.parametrize("pins", [PIN_PLANS, BY_INDEX], ids=["at work", "sweeping"])
 def test_it_finds_its_rows_by_an_index(planner, pins):
     found = {

@@ -2,7 +2,7 @@
 Every page there is, in Chromium, as projects have them: in German, narrow and dark, on a site of their own under a script's
 prefix, and beside django-unfold.
 
-Which pages there are the URL patterns say (`tests/scale/pages.py`): a new one is not forgotten.
+Which pages there are the URL patterns say (`tools/scale/pages.py`): a new one is not forgotten.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from django.urls import include, path
 
 from django_pgbus import admin as ours
 from tests.browser.test_pages import keep, violations
-from tests.scale.pages import MONITORS, Page, every_page
-from tests.scale.seed import seed
+from tools.scale.pages import MONITORS, Page, every_page
+from tools.scale.seed import seed
 
 pytestmark = [
     pytest.mark.browser,

@@ -372,7 +372,6 @@ class TestRunning:
             (outcome,) = run_all()
             assert (type(outcome), outcome.result) == (Success, "null")
 
-    @pytest.mark.proves("each-handler-has-its-own-copy")
     def test_one_handler_s_failure_repeats_only_itself(self):
         subscriptions.declare([examples.a_handler(path_of(note), "examples.fails")])
         assert publish("examples.fails") == 2

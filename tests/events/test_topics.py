@@ -98,7 +98,6 @@ def test_python_says_so_of_the_longest_too(pattern, topic):
     assert matches(pattern, topic) is reference(pattern, topic)
 
 
-@pytest.mark.proves("each-handler-has-its-own-copy")
 @given(st.lists(some_patterns, min_size=1, max_size=8), st.lists(some_topics, min_size=1, max_size=8, unique=True))
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @example(["#", "#.#", "*.#", "#.*", "a.#.a", "#.a.#"], ["a", "a.a", "a.b.a"])

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from tests.pooler.bouncer import is_installed
-from tests.pooler.run import ROOT
+from tools.pooler.bouncer import is_installed
+from tools.pooler.run import ROOT
 
 pytestmark = [
     pytest.mark.processes,
@@ -22,7 +22,7 @@ pytestmark = [
 
 @pytest.mark.parametrize("listen", ["direct", "none"])
 def test_the_core_works_through_a_transaction_pooler(listen):
-    command = [sys.executable, "tests/pooler/run.py", "--listen", listen, "--short", "-q", "--tb=short"]
+    command = [sys.executable, "tools/pooler/run.py", "--listen", listen, "--short", "-q", "--tb=short"]
     environment = {name: text for name, text in os.environ.items() if not name.startswith(("PYTEST_", "DATABASE_URL"))}
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
     print(done.stdout[-6000:], done.stderr[-2000:])

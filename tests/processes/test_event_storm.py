@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from tests.storm.events import Plan, Storm, checks
+from tools.storm.events import Plan, Storm, checks
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 

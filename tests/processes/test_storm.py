@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from tests.storm.storm import Plan, Storm, checks
+from tools.storm.storm import Plan, Storm, checks
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 

@@ -11,9 +11,9 @@ from django_pgbus.queues import wake
 from django_pgbus.streams import logs
 from tests.processes.harness import started
 from tests.processes.server import SETTINGS, own_server
-from tests.storm.stream_books import checks
-from tests.storm.streams import SERVER, Plan, Storm
 from tests.streams.following import nothing_declared
+from tools.storm.stream_books import checks
+from tools.storm.streams import SERVER, Plan, Storm
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 

@@ -13,7 +13,6 @@ pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, ava
 TIMEOUT = "django_pgbus.exceptions.TaskTimeout"
 
 
-@pytest.mark.proves("a-run-ends-at-its-timeout")
 def test_past_its_timeout_a_job_is_stopped_and_its_thread_takes_the_next(runworker):
     worker = runworker("--threads=1")
     children = worker.ready()
@@ -25,7 +24,6 @@ def test_past_its_timeout_a_job_is_stopped_and_its_thread_takes_the_next(runwork
     assert worker.stop() == 0
 
 
-@pytest.mark.proves("a-run-ends-at-its-timeout")
 @pytest.mark.parametrize(
     "task",
     [tasks.ignores_its_timeout, tasks.awaits_in_spite_of_its_timeout, tasks.blocks_the_event_loop],

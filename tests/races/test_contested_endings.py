@@ -62,7 +62,6 @@ def test_a_locked_slot_keeps_no_other_from_going_back():
     assert lifecycle.hand_back_uncontested(contested) == ([locked], [])
 
 
-@pytest.mark.proves("a-lapsed-lease-is-never-renewed")
 def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_lapsed_lease():
     (id,) = put()
     (delivery,) = claim()

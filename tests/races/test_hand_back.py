@@ -55,7 +55,6 @@ def test_only_what_runs_is_taken():
     assert lifecycle.hand_back_running([running, ready, 10**9]) == [running]
 
 
-@pytest.mark.proves("hand-back-fences-the-run-out")
 def test_what_was_claimed_since_the_person_looked_is_left_alone():
     (id,) = put()
     seen = now()
@@ -87,7 +86,6 @@ def test_a_run_that_ends_first_has_ended(ending):
     assert state(id) == ENDED[ending]
 
 
-@pytest.mark.proves("hand-back-fences-the-run-out")
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_a_run_that_ends_later_changes_nothing(ending):
     (id,) = put()
@@ -155,7 +153,6 @@ def lose_the_lease(ids):
 
 
 @pytest.mark.parametrize(("take_away", "next_delivery"), [(lose_the_lease, 2), (lifecycle.hand_back_running, 3)])
-@pytest.mark.proves("a-superseded-run-frees-nothing")
 def test_an_async_run_that_is_fenced_out_is_cancelled_and_runs_again(take_away, next_delivery):
     jobs.reached["awaits"].clear()
     jobs.reached["cancelled"].clear()

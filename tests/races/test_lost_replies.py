@@ -116,7 +116,6 @@ def losing_its_reply(monkeypatch, name):
     monkeypatch.setattr(sql, name, Lost())
 
 
-@pytest.mark.proves("a-lost-reply-is-looked-up")
 @pytest.mark.parametrize(
     ("outcome", "statement", "where"),
     [(success, "SUCCEED", "succeeded"), (retry, "PUT_OFF", "delayed"), (death, "GIVE_UP", "dead")],
@@ -156,7 +155,6 @@ def test_one_that_was_put_off_may_have_moved_on_before_the_repetition(then, comp
 
 
 @pytest.mark.parametrize("how", ["released", "taken over", "handed back", "dead", "done by its successor"])
-@pytest.mark.proves("a-superseded-run-is-named")
 def test_one_that_was_superseded_is_told_so(how, completer, superseded, caplog):
     (id,) = put()
     old = claim_one()

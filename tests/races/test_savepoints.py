@@ -35,7 +35,6 @@ def queues(notes):
     return [note[1] for note in notes]
 
 
-@pytest.mark.proves("enqueue-in-the-callers-transaction")
 def test_nothing_remains_of_an_enqueue_that_rolled_back(notes):
     with pytest.raises(Undo), transaction.atomic():
         put()
@@ -45,7 +44,6 @@ def test_nothing_remains_of_an_enqueue_that_rolled_back(notes):
     assert notes == []
 
 
-@pytest.mark.proves("enqueue-in-the-callers-transaction")
 def test_nothing_remains_of_an_enqueue_in_a_savepoint_that_rolled_back(notes):
     with transaction.atomic():
         with pytest.raises(Undo), transaction.atomic():
@@ -56,7 +54,6 @@ def test_nothing_remains_of_an_enqueue_in_a_savepoint_that_rolled_back(notes):
     assert queues(notes) == ["kept"]
 
 
-@pytest.mark.proves("woken-after-the-commit")
 def test_nobody_is_woken_before_the_commit(notes):
     with transaction.atomic():
         put()

@@ -105,7 +105,6 @@ def test_a_worker_that_stops_leaves_the_rest_of_a_backlog():
     assert (seen, other.alone(), waiting()) == ([2, 3, 4, 5, 6], [4], {})
 
 
-@pytest.mark.proves("order-within-a-key")
 @fails_if(without("streams.GATHER_BACKLOG", ("lease.low < open.position", "false")))
 def test_a_backlog_ends_where_an_open_range_has_its_key(impatient):  # noqa: F811
     one, other = two_workers("aaaaaaaa")
@@ -149,7 +148,6 @@ def test_who_has_lost_the_first_gathers_nothing():
     assert exceptions.gather_backlog(lost, 10) == []
 
 
-@pytest.mark.proves("effects-exactly-once")
 @fails_if(without("streams.END_BACKLOG", ("(SELECT count(*) FROM mine) = cardinality(%(ids)s::bigint[])", "true")))
 def test_what_a_transactional_handler_wrote_goes_with_the_first_of_its_backlog():
     one, other = a_backlog(transactional=True)
@@ -265,7 +263,6 @@ def redrive() -> None:
     assert exceptions.redrive([EntryException.objects.get(position=1).id]) == 1
 
 
-@pytest.mark.proves("order-within-a-key")
 @fails_if(without("streams.IS_ITS_TURN", ("later.until >= statement_timestamp()", "false")))
 def test_a_redriven_entry_waits_for_one_of_its_key_that_runs():
     one, other = a_dead_letter()
@@ -281,7 +278,6 @@ def test_a_redriven_entry_waits_for_one_of_its_key_that_runs():
     assert (other.alone(), seen) == ([1], [2, 1])
 
 
-@pytest.mark.proves("order-within-a-key")
 @fails_if(without("streams.IS_ITS_TURN", ("AND held.key = mine.key", "AND false")))
 def test_a_redriven_entry_waits_for_a_range_that_may_be_at_its_key():
     one, other = a_dead_letter()
@@ -305,7 +301,6 @@ def test_a_redriven_entry_does_not_wait_for_ranges_that_know_of_it():
     assert (other.alone(), seen) == ([1], [2, 1])
 
 
-@pytest.mark.proves("order-within-a-key")
 @fails_if(without("streams.IS_ITS_TURN", ("mine.position = (", "mine.position >= (")))
 def test_an_entry_that_was_claimed_across_a_redrive_lets_the_redriven_one_go_first():
     one, other = a_dead_letter()

@@ -48,7 +48,6 @@ def job():
     return int(result.id), claim_one()
 
 
-@pytest.mark.proves("effects-exactly-once")
 def test_effect_and_settlement_are_one_transaction(job):
     id, delivery = job
     with sessions() as outside:
@@ -63,7 +62,6 @@ def test_effect_and_settlement_are_one_transaction(job):
     assert (state(id), Archived.objects.get().result) == ("succeeded", "7")
 
 
-@pytest.mark.proves("effects-exactly-once")
 @pytest.mark.parametrize("successor", ["is waiting", "runs", "is done"])
 def test_a_superseded_run_takes_its_effect_back(job, successor):
     id, delivery = job
@@ -98,7 +96,6 @@ def test_without_it_the_effect_of_a_superseded_run_stays():
     assert values() == [7, 7]
 
 
-@pytest.mark.proves("effects-exactly-once")
 def test_a_run_that_lost_the_race_to_the_row_takes_its_effect_back(job):
     """The look releases it while its transaction waits for the row, at the very end."""
     id, delivery = job
@@ -142,7 +139,6 @@ def test_a_conflict_runs_again_and_costs_no_attempt(job, code):
     assert Archived.objects.get(id=id).attempts == 1
 
 
-@pytest.mark.proves("effects-exactly-once")
 def test_after_a_conflict_it_gets_its_arguments_as_they_were_enqueued():
     effects.empties.enqueue([1, 2, 3])
     effects.on_call.append(raises("40P01", times=1))
@@ -160,7 +156,6 @@ def test_a_hook_that_fails_after_the_commit_changes_nothing(job, hook):
     assert [one["part"] for one in said] == ["on_commit() of tests.races.effects.effect"]
 
 
-@pytest.mark.proves("a-run-ends-at-its-timeout")
 def test_a_hook_that_outlasts_the_hard_limit_is_stuck():
     effects.effect_in_time.enqueue(7)
     delivery, watch, stuck = claim_one(), Watch(), []
@@ -227,7 +222,6 @@ def lose(monkeypatch):
     return arrange
 
 
-@pytest.mark.proves("effects-exactly-once")
 def test_after_a_lost_reply_it_is_looked_up_and_not_run_again(job, lose):
     id, delivery = job
     with sessions() as worker:

@@ -45,7 +45,6 @@ LETS_ALL_IN = "tasks.ENTER", ("OR taken.message_id IS NOT NULL", "OR true")
 # --- enqueue against enqueue and settlement -----------------------------------------------------------
 
 
-@pytest.mark.proves("key-and-slot-with-the-task", "one-job-per-key")
 @pytest.mark.parametrize("end", ["commits", "rolls back"])
 @fails_if(without(*LETS_ALL_IN))
 def test_an_enqueue_waits_for_the_transaction_that_holds_its_key_and_wins_or_is_refused(end):
@@ -158,7 +157,6 @@ def bulk(letters, task=unique):
     return [letter for letter, outcome in zip(letters, outcomes, strict=True) if not isinstance(outcome, Exception)]
 
 
-@pytest.mark.proves("bulk-neither-deadlocks-nor-fails-as-a-whole")
 @fails_if(without("tasks.ENTER", ("ORDER BY unique_key, nth", "ORDER BY nth")))
 def test_two_bulks_with_keys_in_opposite_order_do_not_deadlock():
     """Each takes its keys in ascending order, whatever the order of its rows; the key in the middle holds both up."""
@@ -230,7 +228,6 @@ def after_the_first_try(patch, then, calls=1):
     patch.setattr(lifecycle.keys, "holders", holders)
 
 
-@pytest.mark.proves("bulk-neither-deadlocks-nor-fails-as-a-whole")
 @fails_if(is_not_rolled_back)
 def test_two_bulks_that_pass_a_slot_on_do_not_deadlock():
     """Each has taken one key, and for the slot that it has to spare wants the key that the other has taken."""
@@ -344,7 +341,6 @@ def nowhere(table, alias):
     return f"AND NOT EXISTS (SELECT 1 FROM {table} AS {alias} WHERE {alias}.id = held.message_id OFFSET 0)"
 
 
-@pytest.mark.proves("a-key-is-reaped-on-proof-only")
 @pytest.mark.parametrize("place", ["ready", "delayed", "parked"])
 @fails_if(
     without(
@@ -380,7 +376,6 @@ def test_the_reaper_leaves_a_key_whose_job_was_redriven_meanwhile():
     assert set(keys()) == {"a", "z"}
 
 
-@pytest.mark.proves("a-key-is-reaped-on-proof-only")
 @fails_if(without("uniqueness.LOCK_UNOWNED", "SKIP LOCKED"))
 def test_the_reaper_waits_for_nobody():
     id = gone()
@@ -408,7 +403,6 @@ def test_an_enqueue_that_meets_the_reaper_waits_and_wins():
 # --- a settlement whose reply was lost ----------------------------------------------------------------
 
 
-@pytest.mark.proves("a-lost-reply-is-looked-up")
 @pytest.mark.parametrize(
     ("outcome", "place"),
     [(success, "succeeded"), (retry, "delayed"), (death, "dead"), ("snooze", "parked")],

@@ -137,7 +137,6 @@ async def hangs(entry):
     await sync_to_async(lambda: takes(entry) or gate.wait(PATIENCE))()
 
 
-@pytest.mark.proves("a-run-ends-at-its-timeout")
 def test_an_async_handler_past_its_hard_limit_is_stuck_until_it_ends():
     a_stream(entries=1)
     with followed(a_group(hangs, timeout=60)) as worker:

@@ -27,7 +27,6 @@ def broken():
     signals.backoff_broken.disconnect(hear)
 
 
-@pytest.mark.proves("failures-end-as-dead-letters")
 @pytest.mark.parametrize(
     ("failures", "seconds"), [(1, 5), (2, 10), (3, 20), (6, 160), (7, 300), (50, 300), (10**6, 300), (0, 5)]
 )

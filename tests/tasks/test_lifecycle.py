@@ -157,7 +157,6 @@ def test_nothing_is_returned_for_nothing(django_assert_num_queries):
 # --- leave ----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.proves("every-job-ends")
 def test_succeeded_it_is_archived_with_its_result_and_its_times():
     (id,) = put()
     worker = uuid.uuid4()
@@ -193,7 +192,6 @@ def test_snoozed_it_waits_and_no_attempt_is_counted():
     assert (delayed.reason, delayed.attempts, delayed.delivery, delayed.errors) == ("snoozed", 0, 1, None)
 
 
-@pytest.mark.proves("claimed-and-archived-many-at-a-time")
 def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_assert_num_queries):
     ids = put(100)
     with django_assert_num_queries(1):
@@ -203,7 +201,6 @@ def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_asser
         assert succeed(*deliveries) == set(ids)
 
 
-@pytest.mark.proves("failures-end-as-dead-letters")
 @pytest.mark.parametrize("reason", ["exhausted", "gave_up"])
 def test_given_up_it_is_a_dead_letter(reason):
     (id,) = put()
@@ -282,7 +279,6 @@ def test_redriven_it_is_ready_with_fresh_attempts():
     assert (message.attempts, message.delivery, len(message.errors)) == (0, 2, 1)
 
 
-@pytest.mark.proves("a-discard-archives-what-does-not-run")
 @pytest.mark.parametrize("where", ["ready", "delayed"])
 def test_discarded_while_it_waits_it_is_archived_at_once(where):
     (id,) = put()
@@ -294,7 +290,6 @@ def test_discarded_while_it_waits_it_is_archived_at_once(where):
     assert len(archived.errors or []) == (where == "delayed")
 
 
-@pytest.mark.proves("a-discard-archives-what-does-not-run")
 def test_discarded_as_a_dead_letter_it_is_archived_with_a_note():
     (id,) = put()
     give_up(claim_one())

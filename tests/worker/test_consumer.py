@@ -373,7 +373,6 @@ def test_what_is_not_paused_stays_buffered_though_the_rest_cannot_be_handed_back
     assert [d.id for d in w.shelf.buffer] == other
 
 
-@pytest.mark.proves("the-worker-outlives-the-database")
 def test_after_a_loss_it_beats_before_it_claims_and_stops_what_was_superseded(worker):
     put(3)
     w = worker()
@@ -390,7 +389,6 @@ def test_after_a_loss_it_beats_before_it_claims_and_stops_what_was_superseded(wo
     assert third.confirmed_at > before
 
 
-@pytest.mark.proves("the-worker-outlives-the-database")
 def test_a_reconnect_starts_again_from_floor_zero(worker):
     put(3)
     w = worker()

@@ -65,7 +65,6 @@ def test_a_beat_renews_and_writes_its_own_row(hearts):
     assert one.told.beaten == [True]
 
 
-@pytest.mark.proves("a-beat-is-one-statement")
 @pytest.mark.needs_session("each statement brings its settings along")
 def test_an_idle_beat_writes_its_own_row_and_nothing_else(hearts):
     one = hearts()
@@ -81,7 +80,6 @@ def test_an_idle_beat_writes_its_own_row_and_nothing_else(hearts):
     assert sent == [sql.BEAT.sql]
 
 
-@pytest.mark.proves("a-superseded-run-is-named")
 def test_it_tells_of_what_was_superseded_and_of_what_is_to_be_discarded_once(hearts):
     put(3)
     one = hearts()
@@ -95,7 +93,6 @@ def test_it_tells_of_what_was_superseded_and_of_what_is_to_be_discarded_once(hea
     assert not fine.superseded
 
 
-@pytest.mark.proves("a-superseded-run-frees-nothing")
 def test_what_was_not_confirmed_for_a_lease_is_treated_as_superseded(hearts):
     """Counted by its own clock from before the last confirmed beat was sent; whoever hears nothing cannot know."""
     put(2)
