@@ -3,14 +3,14 @@
 Set up a development environment and run something in it. Needs Python 3.11 or newer and pip, nothing else.
 
     python3 dev.py demo   [arguments of the example's `manage.py demo`]
-    python3 dev.py test   [arguments of pytest]
+    python3 dev.py test   [--all] [arguments of pytest]
     python3 dev.py lint
     python3 dev.py docs   [arguments of sphinx-build]
     python3 dev.py bench  [arguments of tools/benchmarks/run.py]
     python3 dev.py chaos  [arguments of tools/chaos/run.py]
-    python3 dev.py soak   [arguments of tools/chaos/run.py soak]
-    python3 dev.py evidence [guards sabotages chaos benchmarks soak page: the records of the documentation to make anew]
-    python3 dev.py run    [arguments of python: any program of tests/ or docs/]
+    python3 dev.py soak   [arguments of tools/soak]
+    python3 dev.py mutations [--list] [names of mutations]
+    python3 dev.py run    [arguments of python: any program in tools/ or docs/]
     python3 dev.py tox    [arguments of tox]
 
 Everything goes into `.venv` beside this file; what a command needs is installed the first time, and again after a change of
@@ -41,6 +41,7 @@ CONDAS = ("micromamba", "mamba", "conda")
 POSTGRES = "postgresql=18"
 FOR_ROOT = "/var/cache/django-pgbus"
 OLDEST_POSTGRES = 15
+MAX_TEST_PROCESSES = 6  # Each runs a PostgreSQL server of its own.
 SYSTEM_POSTGRES = (
     "/usr/lib/postgresql/*/bin/initdb",
     "/usr/pgsql-*/bin/initdb",
@@ -70,9 +71,9 @@ COMMANDS = {
     ),
     "bench": ("pool,orjson", "test", [["python", "tools/benchmarks/run.py"]], {}),
     "chaos": ("pool,orjson", "test", [["python", "tools/chaos/run.py"]], {}),
-    "soak": ("pool,orjson", "test", [["python", "tools/chaos/run.py", "soak"]], {}),
+    "soak": ("pool,orjson", "test", [["python", "-m", "tools.soak"]], {}),
     "run": ("pool,orjson", "test", [["python"]], {}),
-    "evidence": ("pool,orjson", "test", [["python", "-m", "tests.evidence.run"]], {}),
+    "mutations": ("pool,orjson", "test", [["python", "-m", "tools.mutations"]], {}),
     "tox": ("pool", "tox", [["python", "-m", "tox"]], {"UV_PYTHON_DOWNLOADS": "never"}),
 }
 
@@ -94,10 +95,21 @@ def main(arguments):
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
     os.chdir(ROOT)
     steps = [[PYTHON, *step[1:]] for step in steps]
+    if arguments[0] == "test":
+        steps[0] += parallel_options(arguments[1:])
     if len(steps) == 1:
         sys.stdout.flush()
         os.execve(PYTHON, steps[0] + arguments[1:], environment)  # signals and Ctrl-C go straight to it
     return run_all(steps, environment)
+
+
+def parallel_options(arguments):
+    """Return the options that run the tests in parallel, unless the caller names test files or wants the debugger."""
+    if "--pdb" in arguments or any(".py" in argument for argument in arguments):
+        return []
+    # One more process than cores, because tests often wait for PostgreSQL. A later `-n` overrides this one.
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return ["-n", str(min(cores + 1, MAX_TEST_PROCESSES)), "--dist", "worksteal"]
 
 
 def refuse_old_python(arguments):

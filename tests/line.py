@@ -166,7 +166,9 @@ def fails_without(name: str, guard: str, instead: str = "") -> Callable[[Callabl
     """Run a test twice: as it is, and with a guard taken out of a statement, when it has to fail."""
 
     def decorate(test: Callable[[], None]) -> Callable[..., None]:
-        @pytest.mark.parametrize("guarded", [True, False], ids=["holds", "fails without its guard"])
+        cases = [True, pytest.param(False, marks=pytest.mark.mutation)]
+
+        @pytest.mark.parametrize("guarded", cases, ids=["holds", "fails without its guard"])
         def run(guarded: bool, monkeypatch: pytest.MonkeyPatch) -> None:
             if guarded:
                 test()

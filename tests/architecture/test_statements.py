@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
+from django.db import transaction
 
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres import LOCK_ORDER, Statement
@@ -12,7 +13,12 @@ from django_pgbus.streams import logs
 from tests.architecture.statements import all_statements, prepare, tables_locked
 
 STATEMENTS = dict(all_statements())
-NAMES = sorted(STATEMENTS)
+
+
+def offenders(find_fault):
+    """Return {name: fault} for each statement in which `find_fault` finds something."""
+    assert STATEMENTS
+    return {name: fault for name, statement in STATEMENTS.items() if (fault := find_fault(statement))}
 
 
 @pytest.fixture
@@ -23,9 +29,14 @@ def a_log(db):
 
 
 @pytest.mark.usefixtures("a_log")
-@pytest.mark.parametrize("name", NAMES)
-def test_every_statement_prepares_against_the_schema(name: str) -> None:
-    assert prepare(STATEMENTS[name]) == ""
+def test_every_statement_prepares_against_the_schema() -> None:
+    def complaint(statement):
+        with transaction.atomic():  # A refused statement aborts the transaction.
+            found = prepare(statement)
+            transaction.set_rollback(True)
+        return found
+
+    assert offenders(complaint) == {}
 
 
 @pytest.mark.django_db
@@ -33,9 +44,8 @@ def test_a_statement_with_an_unknown_column_is_refused() -> None:
     assert "no_such_column" in prepare(Statement(sql="SELECT no_such_column FROM pgbus_messages"))
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_declared_locks_are_those_taken(name: str) -> None:
-    assert set(STATEMENTS[name].locks) == tables_locked(STATEMENTS[name].sql)
+def test_declared_locks_are_those_taken() -> None:
+    assert offenders(lambda statement: set(statement.locks) ^ tables_locked(statement.sql)) == {}
 
 
 def test_statements_about_a_log_are_among_them() -> None:
@@ -50,27 +60,27 @@ def test_undeclared_locks_are_seen() -> None:
     }
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_locks_stand_in_the_lock_order(name: str) -> None:
+def test_locks_stand_in_the_lock_order() -> None:
     order = list(LOCK_ORDER)
-    places = [order.index(table) for table in STATEMENTS[name].locks]
-    assert places == sorted(places)
+    assert offenders(lambda statement: list(statement.locks) != sorted(statement.locks, key=order.index)) == {}
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_every_parameter_is_cast(name: str) -> None:
-    uncast = re.findall(r"%\(\w+\)s(?!::)", STATEMENTS[name].sql)
-    assert not uncast, "server-side binding cannot know the type"
+def test_every_parameter_is_cast() -> None:
+    uncast = offenders(lambda statement: re.findall(r"%\(\w+\)s(?!::)", statement.sql))
+    assert uncast == {}, "server-side binding cannot know the type"
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_conditions_use_a_clock_that_keeps_the_index(name: str) -> None:
-    assert not re.search(r"(?<!SELECT )\b(clock_timestamp|now)\(\)", STATEMENTS[name].sql)
+def test_conditions_use_a_clock_that_keeps_the_index() -> None:
+    assert offenders(lambda statement: re.findall(r"(?<!SELECT )\b(clock_timestamp|now)\(\)", statement.sql)) == {}
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_multi_row_locks_are_ordered_or_skip(name: str) -> None:
-    text = re.sub(r"--[^\n]*", "", STATEMENTS[name].sql)
-    for match in re.finditer(r"FOR (?:NO KEY )?UPDATE(?: OF \w+)?( SKIP LOCKED)?", text):
-        before = text[: match.start()].rsplit("SELECT", 1)[-1]
-        assert match[1] or "ORDER BY" in before
+def test_multi_row_locks_are_ordered_or_skip() -> None:
+    def unordered_locks(statement):
+        text = re.sub(r"--[^\n]*", "", statement.sql)
+        return [
+            match[0]
+            for match in re.finditer(r"FOR (?:NO KEY )?UPDATE(?: OF \w+)?( SKIP LOCKED)?", text)
+            if not match[1] and "ORDER BY" not in text[: match.start()].rsplit("SELECT", 1)[-1]
+        ]
+
+    assert offenders(unordered_locks) == {}

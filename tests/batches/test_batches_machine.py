@@ -10,7 +10,6 @@ callback was enqueued twice or too early; and in the end every batch is finished
 from __future__ import annotations
 
 import contextlib
-import os
 from collections import Counter
 from typing import Any
 
@@ -30,8 +29,9 @@ from tests.jobs import noop
 from tests.line import COMMITTED, claim, fail, give_up, hand_back, release, snooze, succeed
 from tests.races.guards import as_if_it_died_before_it_looked
 from tests.sessions import execute
+from tests.tiers import examples
 
-EXAMPLES = int(os.environ.get("PGBUS_TEST_EXAMPLES", "60"))
+EXAMPLES = examples(full=60)
 TABLES = (
     "pgbus_messages, pgbus_delayed, pgbus_archive, pgbus_dead_letters, pgbus_levels, pgbus_semaphores, "
     "pgbus_semaphore_slots, pgbus_blocked_executions, pgbus_uniqueness_keys, pgbus_batches, pgbus_batch_counts"

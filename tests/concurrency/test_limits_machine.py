@@ -10,7 +10,6 @@ message, and where a process did not die before its look nobody waits for what i
 from __future__ import annotations
 
 import contextlib
-import os
 from collections import Counter
 from datetime import timedelta
 from typing import Any
@@ -42,8 +41,9 @@ from tests.constrained import (
 )
 from tests.line import COMMITTED, LEASE, claim, fail, give_up, hand_back, release, snooze, succeed
 from tests.sessions import execute
+from tests.tiers import examples
 
-EXAMPLES = int(os.environ.get("PGBUS_TEST_EXAMPLES", "300"))
+EXAMPLES = examples(full=300)
 TABLES = (
     "pgbus_messages, pgbus_delayed, pgbus_archive, pgbus_dead_letters, pgbus_levels, pgbus_queue_states, "
     "pgbus_semaphores, pgbus_semaphore_slots, pgbus_blocked_executions, pgbus_uniqueness_keys"

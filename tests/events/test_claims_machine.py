@@ -10,7 +10,6 @@ done stands somewhere; in the end everything is done.
 
 from __future__ import annotations
 
-import os
 import uuid
 from collections import Counter
 
@@ -49,8 +48,9 @@ from tests.line import (
     succeed,
 )
 from tests.sessions import Session, execute
+from tests.tiers import examples
 
-EXAMPLES = int(os.environ.get("PGBUS_TEST_EXAMPLES", "60"))
+EXAMPLES = examples(full=60)
 TABLES = (
     "pgbus_messages, pgbus_delayed, pgbus_archive, pgbus_dead_letters, pgbus_levels, pgbus_processed_events, "
     "pgbus_event_counts"

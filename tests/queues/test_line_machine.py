@@ -8,7 +8,6 @@ claimed was free, and has a number it never had; and in the end looks bring ever
 
 from __future__ import annotations
 
-import os
 import uuid
 from dataclasses import dataclass, field
 
@@ -37,8 +36,9 @@ from tests.line import (
     succeed,
 )
 from tests.sessions import Session, execute
+from tests.tiers import examples
 
-EXAMPLES = int(os.environ.get("PGBUS_TEST_EXAMPLES", "40"))
+EXAMPLES = examples(full=40)
 LEVELS = [
     Level(queue, priority, suspect) for suspect in (False, True) for queue, priority in (("a", 5), ("a", 0), ("b", 0))
 ]

@@ -33,8 +33,9 @@ def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., No
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
         names = ["holds", *(f"fails {break_it.__doc__ or break_it.__name__}" for break_it in broken)]
+        cases = [None, *(pytest.param(break_it, marks=pytest.mark.mutation) for break_it in broken)]
 
-        @pytest.mark.parametrize("break_it", [None, *broken], ids=names)
+        @pytest.mark.parametrize("break_it", cases, ids=names)
         def run(break_it: Break | None, monkeypatch: pytest.MonkeyPatch, **given: Any) -> None:
             if break_it is None:
                 test(**given)

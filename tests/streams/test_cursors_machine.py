@@ -9,7 +9,6 @@ nothing is missing.
 
 from __future__ import annotations
 
-import os
 import uuid
 from collections.abc import Iterator
 from typing import Any, ClassVar
@@ -29,8 +28,9 @@ from tests.races.guards import waits
 from tests.sessions import Session, execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, let_others_end, nothing_declared, positions
 from tests.streams.producing import append, lapse_ranges, take_id
+from tests.tiers import examples
 
-EXAMPLES = int(os.environ.get("PGBUS_TEST_EXAMPLES", "100"))
+EXAMPLES = examples(full=100)
 TABLES = (
     "pgbus_stream_groups, pgbus_stream_cursors, pgbus_stream_leases, pgbus_stream_keys, pgbus_stream_exceptions, "
     "pgbus_stream_routed, pgbus_messages"

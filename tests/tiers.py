@@ -1,0 +1,60 @@
+"""
+The three test tiers, as a pytest plugin.
+
+    default   unmarked tests; property tests run few examples from a fixed seed
+    CI        the default tier, then the tests marked extended, mutation, processes or browser
+    --all     every test, including those marked slow; property tests run at full depth from a new seed
+
+A run that names files or passes `-m` gets the tests it asks for, except that slow tests always need `--all`.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+
+import pytest
+from hypothesis import settings
+
+LATER_TIERS = frozenset({"extended", "mutation", "processes", "browser", "slow"})
+FULL_DEPTH = "PGBUS_TEST_FULL_DEPTH"  # In the environment, so that xdist workers and nested runs inherit it.
+
+
+def by_depth(*, quick, full):
+    """Return `full` in a run with `--all`, otherwise `quick`."""
+    return full if os.environ.get(FULL_DEPTH) else quick
+
+
+def examples(*, full: int, quick: int = 10) -> int:
+    """Return how many random histories a state machine runs."""
+    return int(os.environ.get("PGBUS_TEST_EXAMPLES") or by_depth(quick=quick, full=full))
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--all", action="store_true", help="Run slow tests too, and property tests at full depth.")
+
+
+@pytest.hookimpl(tryfirst=True)  # Hypothesis reads its seed option in its own pytest_configure.
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.all:
+        seed = os.environ.setdefault(FULL_DEPTH, config.option.hypothesis_seed or str(secrets.randbits(32)))
+        config.option.hypothesis_seed = seed
+    settings.register_profile("pgbus", derandomize=config.option.hypothesis_seed is None, database=None, deadline=None)
+    settings.load_profile("pgbus")
+
+
+def pytest_report_header(config: pytest.Config) -> str | None:
+    seed = config.option.hypothesis_seed
+    return f"To repeat the property tests of this run, pass --hypothesis-seed={seed}" if seed else None
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.option.all:
+        return
+    chosen_by_hand = config.option.markexpr or config.args_source is pytest.Config.ArgsSource.ARGS
+    excluded = {"slow"} if chosen_by_hand else LATER_TIERS
+    kept, deselected = [], []
+    for item in items:
+        (deselected if any(mark.name in excluded for mark in item.iter_markers()) else kept).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = kept
