@@ -11,16 +11,17 @@ import pytest
 
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
-from tests.docs.pages import Block, all_blocks, blocks_of
+from tests.docs.pages import all_blocks, blocks_of
 from tests.streams.following import nothing_declared
 
 PYTHON = all_blocks("python")
 RUN_PAGES = sorted({block.page for block in PYTHON if block.mark == "run"})
 
 
-@pytest.mark.parametrize("block", PYTHON, ids=lambda block: f"{block.page}:{block.line}")
-def test_it_compiles(block: Block) -> None:
-    ast.parse(block.text, filename=f"docs/{block.page}")
+def test_every_python_block_parses() -> None:
+    assert RUN_PAGES, "no block is marked to be run"
+    for block in PYTHON:
+        ast.parse("\n" * block.line + block.text, filename=f"docs/{block.page}")
 
 
 @pytest.fixture
@@ -47,7 +48,3 @@ def test_what_is_marked_runs(module: ModuleType) -> None:
         if block.language == "python" and block.mark == "run":
             code = compile("\n" * block.line + block.text, f"docs/{page}", "exec")
             exec(code, module.__dict__)
-
-
-def test_there_are_such_blocks() -> None:
-    assert RUN_PAGES

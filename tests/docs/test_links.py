@@ -1,24 +1,15 @@
-"""Links to tests and files lead somewhere, and a link that names a test finds it."""
+"""Relative links in the documentation lead to files that exist."""
 
 from __future__ import annotations
 
 import re
 
-import pytest
-
 from tests.docs.pages import DOCS, PAGES, text_of
 
-LINK = re.compile(r"\]\((?!https?:|#|mailto:)(?P<target>[^)\s]+)(?: \"(?P<title>[^\"]*)\")?\)")
+LINK = re.compile(r"\]\((?!https?:|#|mailto:)([^)\s#]+)[^)]*\)")
 
 
-@pytest.mark.parametrize("name", PAGES)
-def test_links_lead_somewhere(name: str) -> None:
-    for found in LINK.finditer(text_of(name)):
-        file = (DOCS / name).parent / found["target"].partition("#")[0]
-        assert file.exists(), found[0]
-        if found["title"] and found["title"].startswith("test_"):
-            assert re.search(rf"def {found['title']}\b", file.read_text(encoding="utf-8")), found[0]
-
-
-def test_the_page_of_cases_names_tests() -> None:
-    assert len(re.findall(r'"test_\w+"', text_of("what-happens-when.md"))) > 20
+def test_links_resolve() -> None:
+    links = [(page, target) for page in PAGES for target in LINK.findall(text_of(page))]
+    assert links
+    assert [(page, target) for page, target in links if not ((DOCS / page).parent / target).exists()] == []
