@@ -22,8 +22,15 @@ class _Mine(threading.local):
     """The connections of this thread, those not opened yet too: asking Django before each job would take longer than it."""
 
     def __init__(self) -> None:
-        self.found: dict[str, Any] = {}
-        self.find()
+        self._found: dict[str, Any] | None = None
+
+    @property
+    def found(self) -> dict[str, Any]:
+        """The connections by alias. Looked up on first use, since doing so at import would read Django's settings."""
+        if self._found is None:
+            self._found = {}
+            self.find()
+        return self._found
 
     def find(self) -> None:
         for alias in connections:
