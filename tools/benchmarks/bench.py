@@ -38,6 +38,7 @@ class Bench:
     rows: int
     seconds: float | None
     peers: tuple[str, ...]
+    parts: tuple[str, ...] = ()  # of `streams`; empty means all
     versions: dict[str, str] = field(default_factory=dict)
     redis: Redis = field(default_factory=Redis)
     failed: dict[str, str] = field(default_factory=dict)  # peers that could not be measured, and why

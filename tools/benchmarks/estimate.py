@@ -55,8 +55,3 @@ def told(names: Iterable[str], asked: int, peers: int) -> str:
     each = {name: seconds(name, runs_of(name, asked), peers) for name in names}
     parts = ", ".join(f"{name} {took / 60:.1f}" for name, took in each.items())
     return f"About {sum(each.values()) / 60:.0f} minutes where nothing else runs: {parts}."
-
-
-def whole() -> float:
-    """Return about how long all of them take, five runs beside five peers and the yardstick."""
-    return sum(seconds(name, runs_of(name, 5), 6) for name in TAKES)

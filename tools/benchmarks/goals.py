@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from tools.benchmarks.report import Goal
 
@@ -21,13 +21,6 @@ class Part:
     def reached(self, value: float | None) -> Goal:
         """Return it beside what was measured; None means that it was not, and nothing is claimed."""
         return Goal(value, self.goal, self.at_most)
-
-    @property
-    def wanted(self) -> str:
-        """Return what is wanted in words."""
-        if self.goal == 0 and self.at_most:
-            return "0"
-        return f"{'≤' if self.at_most else '≥'} {number(self.goal)} {self.unit}".strip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,22 +124,6 @@ GOALS: Final = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class Row:
-    """One figure beside its goal, as text; where it was not measured, nothing is claimed."""
-
-    name: str
-    what: str
-    wanted: str
-    reached: str
-    met: bool | None
-
-    @property
-    def verdict(self) -> str:
-        """Return the state in words."""
-        return {True: "met", False: "not met", None: "not measured"}[self.met]
-
-
 def reached(bench: str, **values: float | None) -> dict[str, Goal]:
     """Return the goals of a benchmark; `P4__delayed` is the figure P4.delayed."""
     given = {name.replace("__", "."): value for name, value in values.items()}
@@ -154,28 +131,3 @@ def reached(bench: str, **values: float | None) -> dict[str, Goal]:
     if given.keys() != parts.keys():
         raise ValueError(f"The figures of {bench} are {', '.join(parts)}.")
     return {name: part.reached(given[name]) for name, part in parts.items()}
-
-
-def rows(goal: str, measured: Mapping[str, Mapping[str, Any]]) -> Iterator[Row]:
-    """Yield the figures of a goal, beside what a record has of them."""
-    for name, part in GOALS[goal].parts.items():
-        value = measured.get(name, {}).get("reached")
-        reached = "-" if value is None else f"{number(value)} {part.unit}".strip()
-        yield Row(name, part.what, part.wanted, reached, part.reached(value).met)
-
-
-def met(goal: str, measured: Mapping[str, Mapping[str, Any]]) -> bool | None:
-    """Return whether all figures of a goal are reached; None if one of them was not measured and none is missed."""
-    verdicts = [row.met for row in rows(goal, measured)]
-    if False in verdicts:
-        return False
-    return None if None in verdicts else True
-
-
-def number(value: float) -> str:
-    """Return a number that people can read: three digits that count, and commas."""
-    if value == int(value):
-        return f"{int(value):,}"
-    if abs(value) >= 100:
-        return f"{value:,.0f}"
-    return f"{value:.3g}" if abs(value) >= 0.001 else f"{value:.1g}"

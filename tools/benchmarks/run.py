@@ -1,8 +1,8 @@
 """
 Run a benchmark and print what it found.
 
-    python tools/benchmarks/run.py BENCH [--json [FILE]] [--html FILE] [--runs 5] [--peers NAMES]
-    python tools/benchmarks/run.py all --json record.json --html report.html [--only NAMES | --resume]
+    python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
+    python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, batch, events, storm, budget, or
 all of them.
@@ -72,6 +72,7 @@ def main(arguments: list[str] | None = None) -> int:
                     rows=asked.rows,
                     seconds=asked.seconds,
                     peers=peers,
+                    parts=tuple(filter(None, asked.parts.split(","))),
                     calm=asked.calm,
                 )
                 began = time.monotonic()
@@ -88,8 +89,6 @@ def main(arguments: list[str] | None = None) -> int:
                     record.add(report.as_dict(), time.monotonic() - began, environment)
                 if place:
                     record.write(place)
-                if asked.html:
-                    write_page(record, Path(asked.html))
         finally:
             server.close()
             redis.close()
@@ -108,29 +107,19 @@ def chosen_of(only: str | None) -> tuple[str, ...]:
     return tuple(name for name in BENCHES if name in wanted)
 
 
-def write_page(record: Record, place: Path) -> None:
-    """Write the report; what is measured already is worth more than its page."""
-    from tools.benchmarks.page import html
-
-    try:
-        html.write(record, place)
-    except Exception as error:
-        print(f"{place} is not written: {error}", file=sys.stderr, flush=True)
-
-
 def parser() -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     made.add_argument("bench", choices=(*BENCHES, "all"))
     made.add_argument(
         "--json", nargs="?", const="-", metavar="FILE", help="end with one line of JSON, or write a record"
     )
-    made.add_argument("--html", metavar="FILE", help="write a report with plots, after each benchmark")
     made.add_argument("--only", metavar="NAMES", help="of all, only these; what the record has of others stays")
     made.add_argument("--resume", action="store_true", help="of all, only what the record does not have")
     made.add_argument("--runs", type=int, default=5, help="runs, of which the medians are told")
-    made.add_argument("--jobs", type=int, help="jobs of a run (latency: samples)")
+    made.add_argument("--jobs", type=int, help="jobs of a run (latency: samples; streams: entries to claim)")
     made.add_argument("--rows", type=int, default=1_000_000, help="rows that are there already (depth, snapshot)")
     made.add_argument("--seconds", type=float, help="length of a run or block, where there is one")
+    made.add_argument("--parts", default="", metavar="NAMES", help="of streams, only these (cases/streams.py)")
     made.add_argument(
         "--calm",
         type=float,

@@ -1,7 +1,7 @@
 #!/bin/bash
 # One virtual environment per system below the folder given, which BENCH_PEERS then names; outside the repository.
 #     PYTHON=python3.13 tools/benchmarks/setup_venvs.sh /tmp/peers [NAME ...]
-# `pgbus` is our side's, with what the report needs. All are made with one Python: another version moves the ratios.
+# `pgbus` is our side's, with the profiler. All are made with one Python: another version moves the ratios.
 # django-tasks-db needs 3.12 or newer. Celery's Redis is the system's: `redis-server` must be on the PATH.
 set -u
 folder=$(realpath -m "${1:?usage: setup_venvs.sh FOLDER [NAME ...]}")
@@ -26,7 +26,7 @@ make() {
     fi
 }
 
-make pgbus -e "$root[orjson]" 'psycopg[binary]' 'matplotlib>=3.10' 'py-spy>=0.4'
+make pgbus -e "$root[orjson]" 'psycopg[binary]' 'py-spy>=0.4'
 make sql 'psycopg[binary]' orjson
 make pgqueuer 'pgqueuer[asyncpg,psycopg]' uvloop 'psycopg[binary]'
 make procrastinate procrastinate 'psycopg[binary,pool]'

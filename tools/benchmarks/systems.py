@@ -38,7 +38,7 @@ class System:
     concurrency: int = 0
     share: float = 1.0  # of the jobs: who needs minutes for all of them gets fewer
     in_redis: bool = False  # its jobs are not in PostgreSQL
-    root: Path = ROOT  # the checkout whose code it runs
+    package: Path | None = None  # a folder whose django_pgbus is imported instead of this checkout's
 
     def run(
         self,
@@ -57,7 +57,7 @@ class System:
             capture_output=True,
             text=True,
             timeout=timeout,
-            cwd=self.root,
+            cwd=self.package or ROOT,
         )
         if done.returncode:
             raise RuntimeError(f"{self.name} {action} failed:\n{done.stdout[-500:]}{done.stderr[-2000:]}")
@@ -67,7 +67,7 @@ class System:
         """Return the environment of its processes."""
         return {
             **os.environ,
-            "PYTHONPATH": str(self.root),
+            "PYTHONPATH": os.pathsep.join(str(folder) for folder in (self.package, ROOT) if folder),
             "BENCH_DSN": store.url,
             "BENCH_RUN": str(counters.folder),
             "BENCH_CONCURRENCY": str(self.concurrency),
@@ -88,7 +88,7 @@ class Worker:
             self._process = subprocess.Popen(
                 self._command,
                 env=self._environment,
-                cwd=self.system.root,
+                cwd=self.system.package or ROOT,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,

@@ -35,6 +35,7 @@ from tools.benchmarks.server import Database
 from tools.benchmarks.systems import OURS, Worker
 
 MODULE: Final = "tools.benchmarks.project.streaming"
+PARTS: Final = ("paced", "flat_out", "overlap", "foreign", "claim", "idle")
 SECONDS: Final = 60.0
 RATE: Final = 32_000
 BATCH: Final = 1000
@@ -44,29 +45,38 @@ PARTITIONS: Final = (1, 10, 100, 500)
 PATIENCE: Final = 60.0
 OPTIONS: Final = ("--streams", "bench")
 IDLE: Final = 20.0
+SMALLEST_PARTITION: Final = 400  # entries; a run with fewer entries skips the larger partition counts
 
 
 def run(bench: Bench) -> Report:
     seconds = bench.seconds or SECONDS
+    entries = bench.jobs or ENTRIES
+    parts = bench.parts or PARTS
+    if unknown := set(parts) - set(PARTS):
+        raise SystemExit(f"Unknown part: {', '.join(sorted(unknown))}. Expected some of {', '.join(PARTS)}.")
     runs: list[dict[str, Any]] = []
     checks = {"missing": 0, "doubled": 0, "out_of_order": 0}
     with _environment(BENCH_STREAMS="1"):
         for _ in bench.each_run():
             found: dict[str, Any] = {}
-            found |= _paced(bench, seconds, checks)
-            found |= _flat_out(bench, min(seconds, SHORT), checks)
-            if bench.early:
+            if "paced" in parts:
+                found |= _paced(bench, seconds, checks)
+            if "flat_out" in parts:
+                found |= _flat_out(bench, min(seconds, SHORT), checks)
+            if "overlap" in parts and bench.early:
                 found |= _overlap(bench, min(seconds, SHORT), checks)
+            if "foreign" in parts and bench.early:
                 found |= _foreign(bench, min(seconds, SHORT), checks)
-            if not bench.counted:
-                found |= _claims(bench)
-                found |= _idle(bench)
+            if "claim" in parts and not bench.counted:
+                found |= _claims(bench, entries)
+            if "idle" in parts and not bench.counted:
+                found |= _idle(bench, seconds)
             runs.append(found)
     runs = bench.in_calm(runs)
     middle = medians(runs)
     return Report(
         bench=bench.name,
-        settings=bench.settings(seconds=seconds, rate=RATE, batch=BATCH, entries=ENTRIES),
+        settings=bench.settings(seconds=seconds, rate=RATE, batch=BATCH, entries=entries),
         runs=runs,
         ratios={
             "claim_vs_bare": median_ratio(runs, "claim_1", "bare_1"),
@@ -202,13 +212,15 @@ def _foreign(bench: Bench, seconds: float, checks: dict[str, int]) -> dict[str, 
         return followed.lags("foreign")
 
 
-def _claims(bench: Bench) -> dict[str, Any]:
+def _claims(bench: Bench, entries: int) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for number in PARTITIONS:
-        size = ENTRIES // number + 1
+        if number > 1 and entries // number < SMALLEST_PARTITION:
+            break
+        size = entries // number + 1
         with _environment(BENCH_PARTITION=str(size)):
             with bench.server.fresh(f"pgbus_streams_{number}", bench.install_ours) as database:
-                rates = OURS.run(bench.counters, database, "claims", ENTRIES, module=MODULE)
+                rates = OURS.run(bench.counters, database, "claims", entries, module=MODULE)
                 found |= {
                     f"claim_{number}": rounded(rates["claim_rate"], 0),
                     f"bare_{number}": rounded(rates["bare_rate"], 0),
@@ -216,12 +228,12 @@ def _claims(bench: Bench) -> dict[str, Any]:
     return found
 
 
-def _idle(bench: Bench) -> dict[str, Any]:
+def _idle(bench: Bench, seconds: float) -> dict[str, Any]:
     with _followed(bench) as (database, _, _):
-        time.sleep(12.0)  # more than the ten seconds within which PostgreSQL tells what an idle session did before
+        time.sleep(min(seconds, 12.0))  # PostgreSQL reports an idle session's earlier work within ten seconds
         bench.server.admin.execute("SELECT pg_stat_statements_reset()")
         began = time.monotonic()
-        time.sleep(IDLE)
+        time.sleep(min(seconds, IDLE))
         took = time.monotonic() - began
         total = rows_of(bench.server, STATEMENTS, database)[0][0]
         of_streams = rows_of(bench.server, STATEMENTS + " AND query LIKE '%%pgbus_stream%%'", database)[0][0]

@@ -33,6 +33,11 @@ def install() -> str:
     return django.get_version()
 
 
+def package_folder() -> str:
+    """Return the folder from which django_pgbus was imported."""
+    return os.path.dirname(sys.modules["django_pgbus"].__path__[0])
+
+
 def send_many(count: int) -> float:
     """Enqueue no-ops by the thousand and return how many seconds it took."""
     began = time.perf_counter()

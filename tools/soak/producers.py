@@ -1,9 +1,9 @@
 """
 The process that sends: threads that take one action after the other, each at its instant, however long the last one took.
 
-    python -m tools.chaos.soak_producers FILE RATE SECONDS SEED
+    python -m tools.soak.producers FILE RATE SECONDS SEED
 
-Writes one record for each action into FILE once its transaction has ended. Its settings are those of `soaked/`.
+Writes one record for each action into FILE once its transaction has ended. Its settings are those of `project/`.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ django.setup()
 from django.db import close_old_connections, connections, transaction  # noqa: E402
 
 from django_pgbus import Batch, JobNotUnique, enqueue_many, publish  # noqa: E402
-from tools.chaos.soak_workload import KINDS, MEMBERS, Outcome, Schedule, Sent  # noqa: E402
-from tools.chaos.soaked import tasks  # noqa: E402
-from tools.chaos.soaked.handlers import LEDGER  # noqa: E402
-from tools.chaos.soaked.tables import ARTICLES, sell  # noqa: E402
+from tools.soak.project import tasks  # noqa: E402
+from tools.soak.project.handlers import LEDGER  # noqa: E402
+from tools.soak.project.tables import ARTICLES, sell  # noqa: E402
+from tools.soak.workload import KINDS, MEMBERS, Outcome, Schedule, Sent  # noqa: E402
 
 THREADS: Final = 8
 KEYS: Final = 200

@@ -17,7 +17,7 @@ INSTALLED_APPS = [
     "django.contrib.auth",
     *(["django_tasks"] if django.VERSION < (6,) else []),
     "django_pgbus",
-    "tools.chaos.soaked.apps.SoakedConfig",
+    "tools.soak.project.apps.SoakConfig",
 ]
 DATABASES = {
     "default": {

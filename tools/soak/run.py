@@ -1,20 +1,18 @@
 """
-An hour of a steady mix of jobs, and whether anything grows.
+Run a steady mix of jobs for an hour and report whether anything grows.
 
-    python tools/chaos/run.py soak [--hours 1 | --minutes N] [--rate 300] [--seed 1] [--out FOLDER] [--json] [--record]
-    python tools/chaos/run.py soak --again FOLDER/soak.json.gz --record
+    python3 dev.py soak [--hours 1 | --minutes N] [--rate 300] [--seed 1] [--out FOLDER] [--json]
+    python3 dev.py soak --again FOLDER/soak.json.gz
 
-A PostgreSQL of its own, durable and otherwise as it comes; two `runworker`; a process that sends at a
-steady rate, each action at its own instant. Every ten seconds everything is measured that could grow. FOLDER gets the
-samples and the plots; --record writes them into the documentation. The exit code is 1 if a job was lost or ran without a
-cause, a series grows for no known reason, or jobs wait longer afterwards than in a new installation beside it.
+The run starts a durable PostgreSQL, two `runworker` and a producer process, and takes a sample every ten seconds. FOLDER
+gets the samples, the verdicts and the logs. The exit code is 1 if a job was lost or ran too often, if a series grows for
+no known reason, or if jobs wait longer than in a new installation started beside the used one.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import importlib.util
 import json
 import os
 import secrets
@@ -29,19 +27,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+import psycopg
+
+from django_pgbus.embedded import EmbeddedPostgres
+from tools.benchmarks import machine
+from tools.soak import control, processes
+from tools.soak.books import Books
+from tools.soak.project.tables import CREATE, PARTS
+from tools.soak.report import Report, read, shape
+from tools.soak.samples import TOP, Observer
+from tools.soak.workload import RECORD, SHARE_OF_STREAM, Sent
+
 ROOT: Final = Path(__file__).parents[2]
-sys.path.insert(0, str(ROOT))
-
-import psycopg  # noqa: E402
-
-from django_pgbus.embedded import EmbeddedPostgres  # noqa: E402
-from tools.benchmarks import machine  # noqa: E402
-from tools.chaos import soak_control, soak_processes  # noqa: E402
-from tools.chaos.soak_books import Books  # noqa: E402
-from tools.chaos.soak_report import Report, read, shape  # noqa: E402
-from tools.chaos.soak_samples import TOP, Observer  # noqa: E402
-from tools.chaos.soak_workload import RECORD, SHARE_OF_STREAM, Sent  # noqa: E402
-from tools.chaos.soaked.tables import CREATE, PARTS  # noqa: E402
 
 # Durable, with statements counted; all else is PostgreSQL's default.
 POSTGRES: Final = {
@@ -95,26 +92,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
     length.add_argument("--minutes", type=float)
     parser.add_argument("--rate", type=float, default=300.0, help="jobs a second")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--out", type=Path, help="folder of samples and plots; ./soak-DATE if left out")
+    parser.add_argument("--out", type=Path, help="folder for samples and logs (default: tools/soak/runs/DATE)")
     parser.add_argument("--json", action="store_true", help="print the verdicts as one JSON document")
-    parser.add_argument("--no-plots", dest="plots", action="store_false", help="leave the drawing out")
-    parser.add_argument("--again", type=Path, metavar="FILE", help="judge and draw an earlier run, its soak.json.gz")
-    parser.add_argument("--record", action="store_true", help="write the run into docs/operations/soak")
+    parser.add_argument("--again", type=Path, metavar="FILE", help="report on the soak.json.gz of an earlier run")
     options = parser.parse_args(arguments)
     seconds = options.minutes * 60 if options.minutes else (options.hours or 1.0) * 3600
-    out = options.out or Path(time.strftime("soak-%Y-%m-%d-%H%M"))
-    out.mkdir(parents=True, exist_ok=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # what was started is ended, too
     if options.again:
         report = Report(read(options.again))
     else:
+        out = options.out or Path(__file__).parent / "runs" / time.strftime("%Y-%m-%d-%H%M")
+        out.mkdir(parents=True, exist_ok=True)
         with running(Plan(seconds, options.rate, options.seed), out) as soak:
             soak.run()
         report = Report(soak.found)
-    if options.plots and importlib.util.find_spec("matplotlib"):
-        report.draw(out, ("svg", "png"))
-    if options.record:
-        report.record()
     print(json.dumps(report.summary()) if options.json else report.text())
     return 0 if report.is_good else 1
 
@@ -155,9 +146,10 @@ class Soak:
         """Start everything, sample until it is over, close the books, and write down what was found."""
         self.start()
         self._began = self._shaped = began = self.send(self.plan.rate, self.plan.seconds)
+        every = min(EVERY, self.plan.seconds / 2)  # so that a very short run has samples too
         number = 1
         while self.is_sending:
-            self._sample(soak_processes.yardstick_until(began + number * EVERY))
+            self._sample(processes.yardstick_until(began + number * every))
             self._save()
             number += 1
         self._settle()
@@ -181,7 +173,7 @@ class Soak:
         began = time.time()
         self._taken = int(began // 60) - 1
         self._producers = self._start(
-            "producers", "-m", "tools.chaos.soak_producers", self._sent, rate, seconds, self.plan.seed
+            "producers", "-m", "tools.soak.producers", self._sent, rate, seconds, self.plan.seed
         )
         return began
 
@@ -191,8 +183,8 @@ class Soak:
         return self._producers.poll() is None
 
     def _run_beside_a_new_one(self) -> None:
-        seconds = self.plan.seconds * soak_control.LENGTH
-        rate = self.plan.rate * soak_control.RATE
+        seconds = self.plan.seconds * control.LENGTH
+        rate = self.plan.rate * control.RATE
         (self.out / "control").mkdir(exist_ok=True)
         with running(self.plan, self.out / "control") as new:
             new.start()
@@ -203,17 +195,17 @@ class Soak:
                 time.sleep(1.0)
                 self.enter()
                 new.enter()
-            since, until = began + seconds * soak_control.WARM_UP, began + seconds
+            since, until = began + seconds * control.WARM_UP, began + seconds
             blocks = [one.blocks_of_waits(since, until) for one in (self, new)]
-        self.found["control"] = {"rate": rate, "seconds": until - since, "rows": soak_control.compared(*blocks)}
+        self.found["control"] = {"rate": rate, "seconds": until - since, "rows": control.compared(*blocks)}
         self._settle()
 
-    def blocks_of_waits(self, since: float, until: float) -> list[soak_control.Block]:
+    def blocks_of_waits(self, since: float, until: float) -> list[control.Block]:
         """Return the waits of what began between two moments, in blocks of equal length; once nobody sends."""
         self._enter_all()
         self.books.waits_until(since)
-        length = (until - since) / soak_control.BLOCKS
-        return [self.books.waits_until(since + (nth + 1) * length) for nth in range(soak_control.BLOCKS)]
+        length = (until - since) / control.BLOCKS
+        return [self.books.waits_until(since + (nth + 1) * length) for nth in range(control.BLOCKS)]
 
     def _prepare(self) -> None:
         subprocess.run(
@@ -243,7 +235,7 @@ class Soak:
     def _environment(self, role: str) -> dict[str, str]:
         kept = {name: text for name, text in os.environ.items() if name != "DATABASE_URL"}
         return kept | {
-            "DJANGO_SETTINGS_MODULE": "tools.chaos.soaked.settings",
+            "DJANGO_SETTINGS_MODULE": "tools.soak.project.settings",
             "PYTHONPATH": str(ROOT),
             "SOAK_DSN": self.postgres.url(),
             "SOAK_RETENTION": str(self.plan.retention),
@@ -274,7 +266,7 @@ class Soak:
             if time.monotonic() > deadline or any(one.poll() is not None for one in self._supervisors):
                 raise SystemExit(f"The workers did not start; see {self.out}.")
             time.sleep(0.1)
-        self._children = [soak_processes.children(one.pid) for one in self._supervisors]
+        self._children = [processes.children(one.pid) for one in self._supervisors]
 
     # --- samples ----------------------------------------------------------------------------------------
 
@@ -282,13 +274,13 @@ class Soak:
         now = time.time()
         self.enter()
         self._shape_waits((self._taken + 1) * 60.0)
-        processes = {name: found for name, pid in self._processes() if (found := soak_processes.look(pid)) is not None}
+        usage = {name: found for name, pid in self._processes() if (found := processes.look(pid)) is not None}
         self.found["samples"].append(
             {
                 "at": now - self._began,
-                "processes": processes,
-                "server": soak_processes.look_at_server(self._server),
-                "machine": soak_processes.used(),
+                "processes": usage,
+                "server": processes.look_at_server(self._server),
+                "machine": processes.used(),
                 "yardstick": yardstick,
                 "sent": self.books.jobs,
                 "ran": sum(self.books.runs.values()),
@@ -386,7 +378,3 @@ class Soak:
                 process.wait()
         if hasattr(self, "observer"):
             self.observer.close()
-
-
-if __name__ == "__main__":
-    raise SystemExit(main())

@@ -7,7 +7,7 @@ import time
 from typing import Any
 
 from django_pgbus import Stream, consume, subscribe
-from tools.chaos.soaked.tables import ran, ran_many
+from tools.soak.project.tables import ran, ran_many
 
 LEDGER = Stream(
     "ledger",

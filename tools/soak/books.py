@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from tools.chaos.soak_workload import KINDS, MEMBERS, Outcome, Sent
+from tools.soak.workload import KINDS, MEMBERS, Outcome, Sent
 
 PARTS: Final = 4  # of one number, at most
 CALLBACK: Final = 1

@@ -16,7 +16,7 @@ from itertools import combinations
 from statistics import StatisticsError, correlation, median
 from typing import Final
 
-from tools.chaos.soak_series import thinned
+from tools.soak.series import thinned
 
 HOUR: Final = 3600.0
 WINDOWS: Final = 9

@@ -7,9 +7,9 @@ import os
 from django.apps import AppConfig
 
 
-class SoakedConfig(AppConfig):
-    name = "tools.chaos.soaked"
-    label = "soaked"
+class SoakConfig(AppConfig):
+    name = "tools.soak.project"
+    label = "soak"
 
     def ready(self) -> None:
         """Keep the minutes of run counts as long as finished jobs: two hours would be longer than the soak."""

@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from tools.benchmarks.figures import percentile
-from tools.chaos.soak_page import EXPLAINED, control, page
-from tools.chaos.soak_series import Series, all_of, thinned
-from tools.chaos.soak_verdict import TOLERANCE, WARM_UP, Verdict, Word, correlated, judged
-from tools.chaos.soak_workload import KINDS
+from tools.soak.series import WAIT_NAMES, Series, all_of
+from tools.soak.verdict import TOLERANCE, WARM_UP, Verdict, Word, correlated, judged
+from tools.soak.workload import KINDS
 
-DOCS: Final = Path(__file__).parents[2] / "docs" / "operations"
+# Creating or dropping a partition names it, so each partition adds statement texts to pg_stat_statements.
+EXPECTED_TO_GROW: Final = frozenset({"throughput: different statements that name a partition"})
 
 
 def shape(seconds: Sequence[float]) -> list[float]:
@@ -90,7 +90,7 @@ class Report:
         """Return whether nothing was lost or doubled, nothing grows but what must, and no wait has become longer."""
         growing = {f"{series.group}: {series.name}" for series, _ in self.those(Word.GROWING)}
         slower = any(row["low"] > TOLERANCE for row in self.found.get("control", {}).get("rows", ()))
-        return not (self.faults or growing - EXPLAINED.keys() or slower)
+        return not (self.faults or growing - EXPECTED_TO_GROW or slower)
 
     def summary(self) -> dict[str, Any]:
         """Return all that is known but the samples, as plain values."""
@@ -116,7 +116,7 @@ class Report:
                 f"{series.group + ': ' + series.name:60.60} {verdict.level:10.2f} {verdict.change:+10.2f} {series.unit:7}"
                 f" {percent:>8}   {verdict.word if series.judged else '-'}"
             )
-        lines += control(self.found)
+        lines += self._control_lines()
         lines += [f"FAULT {fault}" for fault in self.faults] or ["Nothing lost, nothing doubled, nothing left."]
         if "books" in self.found:
             lines.append(json.dumps(self.found["books"]))
@@ -129,27 +129,23 @@ class Report:
         (out / "partial.json").unlink(missing_ok=True)
         (out / "verdicts.json").write_text(json.dumps(self.summary(), indent=1))
 
-    def draw(self, out: Path, kinds: Sequence[str] = ("svg",)) -> None:
-        """Draw the plots; without matplotlib there are none."""
-        from tools.chaos import soak_plots
-
-        soak_plots.draw(self.series, self.warm_up, out, kinds)
-
-    def record(self, docs: Path = DOCS) -> None:
-        """Write the run into the documentation: the plots, the series minute by minute, and the words."""
-        folder = docs / "soak"
-        folder.mkdir(parents=True, exist_ok=True)
-        self.draw(folder)
-        summary = self.summary()
-        summary["statements"] = summary.get("statements", [])[:15]
-        minutes = {f"{one.group}: {one.name}": thinned(one.points) for one in self.series if one.points}
-        text = json.dumps({**summary, "minutes": minutes}, separators=(",", ":"))
-        (folder / "record.json.gz").write_bytes(gzip.compress(text.encode(), mtime=0))
-        (docs / "_soak.md").write_text(page(json.loads(text)))
+    def _control_lines(self) -> list[str]:
+        """Return the waits compared with a new installation; nothing if the run did not get that far."""
+        if not (control := self.found.get("control")):
+            return []
+        return [
+            f"Used and new installation, {control['rate']:g} jobs a second each for {control['seconds']:.0f} s:",
+            *(
+                f"  {WAIT_NAMES[row['name']]}, p{row['percentile']}: {row['used'] * 1000:.2f} ms and "
+                f"{row['new'] * 1000:.2f} ms, {row['percent']:+.1f} % "
+                f"(95 % interval {row['low']:+.1f} to {row['high']:+.1f})"
+                for row in control["rows"]
+            ),
+        ]
 
 
 def read(file: Path) -> dict[str, Any]:
-    """Return what a run, or the record of one, has left."""
+    """Return the samples that a run wrote."""
     with gzip.open(file, "rt") as opened:
         found: dict[str, Any] = json.load(opened)
         return found

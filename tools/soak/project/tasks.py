@@ -9,7 +9,7 @@ from typing import Any
 from asgiref.sync import sync_to_async
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
-from tools.chaos.soaked.tables import ran, sell
+from tools.soak.project.tables import ran, sell
 
 CALLBACK = 1  # the part that the end of a batch is
 

@@ -1,0 +1,97 @@
+"""Each command of dev.py that runs a tool, once and at its smallest size."""
+
+from __future__ import annotations
+
+import json
+import os
+import runpy
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
+
+ROOT = Path(__file__).parents[2]
+SEED = os.environ.get("PGBUS_TEST_SEED", "1")
+
+
+def dev(*arguments, code=0, **variables):
+    """Run dev.py, check its exit code and return its output."""
+    # Without DATABASE_URL each tool starts its own server and leaves the suite's alone.
+    dropped = ("PGBUS_TEST_", "PYTEST_", "DATABASE_URL", "DJANGO_SETTINGS_MODULE")
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(dropped)} | variables
+    done = subprocess.run(
+        [sys.executable, "dev.py", *arguments], cwd=ROOT, env=environment, capture_output=True, text=True
+    )
+    assert done.returncode == code, done.stdout[-4000:] + done.stderr[-4000:]
+    return done.stdout
+
+
+def dev_json(*arguments):
+    return json.loads(dev(*arguments, "--json").splitlines()[-1])
+
+
+@pytest.fixture
+def postgres_programs():
+    try:
+        find_binaries()
+    except EmbeddedPostgresError as error:
+        pytest.skip(str(error))
+
+
+@pytest.mark.parametrize(("arguments", "code"), [((), 2), (("--help",), 0), (("nothing",), 2)])
+def test_usage_lists_every_command(arguments, code):
+    usage = dev(*arguments, code=code)
+    commands = runpy.run_path(str(ROOT / "dev.py"))["COMMANDS"]
+    assert [name for name in commands if f"dev.py {name}" not in usage] == []
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_run_starts_python_with_the_package():
+    output = dev("run", "-c", "import django_pgbus; print(django_pgbus.__file__); raise SystemExit(7)", code=7)
+    assert Path(output.splitlines()[-1]).samefile(ROOT / "django_pgbus" / "__init__.py")
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_bench_streams_handles_every_entry_once(postgres_programs):
+    result = dev_json("bench", "streams", "--runs=1", "--seconds=0.2", "--jobs=1000", "--parts=paced,claim")
+    assert result["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0}
+    assert result["median"]["paced_rate"] > 0
+    assert result["median"]["claim_1"] > 0
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
+    faults = ("kill_child", "drop", "end_pgbus_sessions")
+    result = dev_json("chaos", "--minutes=0.12", "--every=1.5", f"--only={','.join(faults)}", f"--seed={SEED}")
+    assert set(result["checks"].values()) == {0}
+    assert result["wrong"] == {}
+    assert set(result["faults"]) >= set(faults)
+    assert sum(result["faults"].values()) >= 2
+    assert result["workload"]["plain"]["sent"] > 0
+    assert result["workload"]["streams"]["sent"] > 0
+    assert result["seen"]["connections through the proxy"] > 0
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
+def test_soak_loses_and_repeats_no_job(postgres_programs, tmp_path):
+    result = dev_json("soak", "--minutes=0.05", "--rate=60", f"--out={tmp_path}")
+    assert result["faults"] == []
+    assert set(result["books"]["sent"]) >= {"plain", "async", "event", "stream entry", "limited"}
+    series = {(one["group"], one["name"]) for one in result["series"]}
+    assert {("memory", "worker 2.1"), ("sizes", "pgbus_archive"), ("connections", "all")} <= series
+    assert result["control"]["rate"] == 20
+    assert (tmp_path / "soak.json.gz").exists()
+
+
+@pytest.mark.slow  # installs tox
+@pytest.mark.timeout(600)
+def test_tox_lists_its_environments(tmp_path):
+    output = dev("tox", "list", "--no-desc", PGBUS_VENV=str(tmp_path / "venv"))
+    assert any(line.startswith("py3") for line in output.splitlines())
