@@ -21,7 +21,7 @@ MUTATIONS = (
     Mutation(
         "claim-takes-leased-jobs",
         old="AND candidate.leased_until IS NULL",
-        new="",
+        new="-- AND candidate.leased_until IS NULL",  # Commented out, because a test patches this text.
         tests=("tests/races/test_two_workers.py",),
     ),
     Mutation(

@@ -127,7 +127,7 @@ def run_tests(copy: Path, tests: Sequence[str]) -> Result:
     """Run default-tier tests up to the first failure. Errors in collection, set-up or teardown do not count."""
     xml = copy.parent / "report.xml"
     xml.unlink(missing_ok=True)
-    options = ["-x", "-q", "-n0", "-m", DEFAULT_TIER, f"--junit-xml={xml}", "-o", "junit_family=xunit1"]
+    options = ["-x", "-q", "-n0", "-m", DEFAULT_TIER, f"--junit-xml={xml}"]
     done = python(copy, "-m", "pytest", *options, *tests)
     if done.returncode == 0:
         return Result(SURVIVED)
@@ -135,7 +135,14 @@ def run_tests(copy: Path, tests: Sequence[str]) -> Result:
     if case is None:
         return Result(ERROR, last_lines(done))
     message = case.findall("failure")[0].get("message", "").partition("\n")[0]
-    return Result(ERROR if TEXT_NOT_FOUND in message else CAUGHT, message, f"{case.get('file')}::{case.get('name')}")
+    return Result(ERROR if TEXT_NOT_FOUND in message else CAUGHT, message, node_id(case))
+
+
+def node_id(case: ElementTree.Element) -> str:
+    """Return pytest's id for a JUnit test case, whose class name is the dotted module followed by any classes."""
+    parts = case.attrib["classname"].split(".")
+    module = [part for part in parts if not part[0].isupper()]
+    return "::".join(["/".join(module) + ".py", *parts[len(module) :], case.attrib["name"]])
 
 
 def run_chaos(copy: Path, options: str) -> Result:
