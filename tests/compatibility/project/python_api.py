@@ -1,0 +1,165 @@
+"""Describe the documented Python names: their parameters, members and base classes."""
+
+import dataclasses
+import dis
+import enum
+import inspect
+import typing
+from importlib import import_module
+from inspect import Parameter
+
+import django_pgbus
+
+# The import paths that the documentation names, below `django_pgbus`. Add new ones here.
+MODULES_WITH_ALL = ("", ".testing")
+NAMES = {
+    ".admin": "register",
+    ".concurrency": "discard_parked release",
+    ".embedded": "EmbeddedPostgres",
+    ".exceptions": "BatchDoesNotExist BatchError BatchFinished ConcurrencyLimitExceeded ConsumeRefused InvalidHandler "
+    "InvalidKey InvalidPayload InvalidPayloadType InvalidQueue InvalidStream InvalidTopic JobNotUnique PgbusError Snooze "
+    "StreamDoesNotExist TaskSuperseded TaskTimeout WorkerLost",
+    ".insights.stats": "Window by_queue by_task overall rates series totals",
+    ".observability.appsignal": "register",
+    ".observability.mcp.asgi": "with_mcp",
+    ".observability.opentelemetry": "PgbusInstrumentor instrument",
+    ".observability.prometheus": "PgbusCollector",
+    ".routers": "PgbusRouter",
+    ".streams.exceptions": "redrive",
+    ".streams.groups": "pause repair resume rewind",
+    ".streams.logs": "drop",
+    ".tasks.lifecycle": "discard discard_dead hand_back_running pause_queue redrive resume_queue run_now",
+    ".tasks.tracing": "Hook register",
+    ".uniqueness.keys": "discard_lock",
+}
+# Users receive instances of these classes and never create them, so their constructors may change.
+RECEIVED = {".queues.message": "Delivery", ".tasks.tracing": "Running Sending"}
+# Migrations import these. The migrations themselves exercise their members.
+IMPORTED_BY_MIGRATIONS = {
+    ".queues.models": "ClockTimestamp JsonDocument NextId NextPosition",
+    ".streams.models": "TransactionId",
+}
+PROTOCOL_METHODS = {"__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__len__", "__bool__", "__call__"}
+
+
+def describe():
+    """Yield (name, facts) pairs."""
+    exported = {module: " ".join(import_module(f"django_pgbus{module}").__all__) for module in MODULES_WITH_ALL}
+    for path, _ in resolve(exported):
+        yield f"python {path}", ["in-__all__"]
+    for path, value in (*resolve(exported), *resolve(NAMES)):
+        if inspect.isclass(value):
+            yield from constructor(path, value)
+            yield from members(path, value)
+        else:
+            yield from function(path, value)
+    for path, value in resolve(RECEIVED):
+        yield from members(path, value)
+    for path, _ in resolve(IMPORTED_BY_MIGRATIONS):
+        yield f"python {path}", ["class"]
+
+
+def resolve(names_by_module):
+    """Yield (path, object) for the names that can be imported. The comparison reports the others as removed."""
+    for suffix, names in names_by_module.items():
+        try:
+            module = import_module(f"django_pgbus{suffix}")
+        except ModuleNotFoundError as error:
+            if not error.name.startswith("django_pgbus"):
+                raise
+            continue
+        yield from (
+            (f"{module.__name__}.{name}", getattr(module, name)) for name in names.split() if hasattr(module, name)
+        )
+
+
+def is_ours(value):
+    return (getattr(value, "__module__", None) or "").startswith("django_pgbus")
+
+
+def function(path, value, *, bound=False, follow_result=True):
+    yield f"python {path}", ["async" if inspect.iscoroutinefunction(value) else "sync"]
+    found = list(inspect.signature(value).parameters.values())[bound:]
+    yield from parameters(path, found)
+    # `task()` takes its options as **options and names them in its overloads.
+    names = {parameter.name for parameter in found}
+    for overload in typing.get_overloads(value):
+        options = inspect.signature(overload).parameters.values()
+        yield from parameters(path, [option for option in options if option.name not in names])
+    if follow_result:
+        for result in result_classes(value):
+            yield from members(f"{path}().result", result, follow_results=False)
+
+
+def parameters(path, found):
+    for position, parameter in enumerate(found):
+        name = {Parameter.VAR_POSITIONAL: "*args", Parameter.VAR_KEYWORD: "**kwargs"}.get(
+            parameter.kind, parameter.name
+        )
+        facts = []
+        if parameter.kind in (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD, Parameter.VAR_POSITIONAL):
+            facts.append(f"position={position}")
+        if parameter.kind in (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY):
+            facts.append("keyword")
+        if parameter.default is not Parameter.empty or name.startswith("*"):
+            facts.append("optional")
+        yield f"python {path}({name})", facts
+
+
+def result_classes(value):
+    """Return the classes of this package in a function's return annotation. They are known by use, not by name."""
+    value = inspect.unwrap(value)
+    annotation = value.__annotations__.get("return")
+    try:
+        pending = [eval(annotation, value.__globals__) if isinstance(annotation, str) else annotation]
+    except (NameError, TypeError):  # Names imported for type checkers only, or generics of the tasks backport.
+        return []
+    found = []
+    while pending:
+        hint = pending.pop()
+        pending.extend(typing.get_args(hint))
+        if inspect.isclass(hint) and is_ours(hint):
+            found.append(hint)
+    exported = [getattr(django_pgbus, name) for name in django_pgbus.__all__]  # These are listed under their own names.
+    return [cls for cls in found if cls not in exported]
+
+
+def constructor(path, cls):
+    owner = next(base for base in cls.__mro__ if "__init__" in vars(base) or "__new__" in vars(base))
+    if is_ours(owner) and not issubclass(cls, enum.Enum):
+        yield from parameters(path, inspect.signature(cls).parameters.values())
+
+
+def members(path, cls, *, follow_results=True):
+    """Yield the public members that this package defines. Those of Django and Python differ between versions."""
+    yield f"python {path}", ["class"]
+    if issubclass(cls, BaseException):
+        yield f"python {path}", [f"is-{base.__name__}" for base in cls.__mro__[1:-2]]
+    if issubclass(cls, enum.Enum):
+        yield from ((f"python {path}.{name}", ["attribute"]) for name in cls.__members__)
+    if issubclass(cls, tuple):
+        yield from ((f"python {path}.{name}", [f"index={index}"]) for index, name in enumerate(cls._fields))
+    for base in filter(is_ours, cls.__mro__):
+        inherited = {
+            field.name
+            for parent in base.__mro__
+            if dataclasses.is_dataclass(parent) and not is_ours(parent)
+            for field in dataclasses.fields(parent)
+        }
+        for name in {*vars(base), *inspect.get_annotations(base), *assigned_in_init(base)} - inherited:
+            if name.startswith("_") and name not in PROTOCOL_METHODS:
+                continue
+            member = inspect.getattr_static(cls, name, None)
+            method = getattr(member, "__func__", member)
+            if inspect.isfunction(method):
+                bound = not isinstance(member, staticmethod)
+                yield from function(f"{path}.{name}", method, bound=bound, follow_result=follow_results)
+            else:
+                yield f"python {path}.{name}", ["attribute"]
+
+
+def assigned_in_init(cls):
+    init = vars(cls).get("__init__")
+    if not inspect.isfunction(init):
+        return []
+    return [instruction.argval for instruction in dis.get_instructions(init) if instruction.opname == "STORE_ATTR"]

@@ -1,0 +1,58 @@
+"""
+Read, compare and extend `released_surface.txt`. At a release, add what is new with:
+
+    python3 dev.py run -m tests.compatibility.surface
+
+The command never removes anything from the list. An optional argument names another checkout to describe.
+"""
+
+import os
+import re
+import sys
+
+from tests.compatibility.database import HERE, ROOT, configured_server, released_database, run_program
+
+RELEASED = HERE / "released_surface.txt"
+HEADER = """\
+# The public surface of all released versions. Extend it with: python3 dev.py run -m tests.compatibility.surface
+# Each line is "kind name: facts". The name and each of its facts must stay. New names and facts are allowed.
+# f(x) is the parameter x of f, and f().result is what f returns. A new parameter must be optional.
+"""
+
+
+def current_surface(source=ROOT):
+    with released_database(configured_server()) as database:
+        return {name: set(facts) for name, facts in run_program("describe", database, source=source).items()}
+
+
+def released_surface():
+    lines = (line.partition(": ") for line in RELEASED.read_text("utf-8").splitlines() if not line.startswith("#"))
+    return {name: set(facts.split()) for name, _, facts in lines}
+
+
+def breaking_changes(released, current):
+    changes = []
+    for name, facts in released.items():
+        if name not in current:
+            changes.append(f"{name} was removed")
+        elif lost := facts - current[name]:
+            changes.append(f"{name} lost {sorted(lost)}, and now has {sorted(current[name])}")
+    for name in current.keys() - released.keys():
+        parameter = re.fullmatch(r"(.+)\([^()]+\)", name)
+        if parameter and parameter[1] in released and "optional" not in current[name]:
+            changes.append(f"{name} is a new required parameter")
+    return sorted(changes)
+
+
+def main(source=ROOT):
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "tests.settings")
+    released, current = released_surface(), current_surface(source)
+    if changes := breaking_changes(released, current):
+        sys.exit("\n".join(["The list was not extended, because these changes break it:", *changes]))
+    lines = [f"{name}: {' '.join(sorted(facts))}" if facts else name for name, facts in sorted(current.items())]
+    RELEASED.write_text(HEADER + "\n".join(lines) + "\n", encoding="utf-8")
+    print(f"Added {len(current) - len(released)} names to {RELEASED.name}.")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
