@@ -8,6 +8,8 @@ import typing
 from importlib import import_module
 from inspect import Parameter
 
+from asgiref.sync import iscoroutinefunction  # Unlike that of inspect, it recognizes sync_to_async() on Python 3.11.
+
 import django_pgbus
 
 # The import paths that the documentation names, below `django_pgbus`. Add new ones here.
@@ -78,7 +80,7 @@ def is_ours(value):
 
 
 def function(path, value, *, bound=False, follow_result=True):
-    yield f"python {path}", ["async" if inspect.iscoroutinefunction(value) else "sync"]
+    yield f"python {path}", ["async" if iscoroutinefunction(value) else "sync"]
     found = list(inspect.signature(value).parameters.values())[bound:]
     yield from parameters(path, found)
     # `task()` takes its options as **options and names them in its overloads.
