@@ -9,16 +9,23 @@ from __future__ import annotations
 
 import os
 import shutil
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from pathlib import Path
-from threading import Lock
 from typing import Any
 
 import pytest
 from django.core.handlers.wsgi import WSGIHandler
-from django.core.signals import request_finished, request_started
+
+from django_pgbus.models import StreamLog
+from tests.admin import rows
+from tests.browser.batched import Batches, some_batches
+from tests.browser.gate import Gate
+from tests.browser.locked import LockedShop, a_locked_shop
+from tests.browser.measured import a_week_of_runs
+from tests.browser.published import Published, published_events
+from tests.browser.shop import Shop, a_busy_shop
+from tests.browser.streamed import Streamed, some_streams
+from tests.sessions import sessions
 
 HERE = Path(__file__).parent
 POLICY = "default-src 'self'"
@@ -101,43 +108,70 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(WSGIHandler, "get_response", get_response)
 
 
+@pytest.fixture(scope="session")
+def gate(live_server: Any) -> Gate:
+    server = live_server.thread.httpd
+    gate = Gate(server.get_app())
+    server.set_app(gate)
+    return gate
+
+
 @pytest.fixture
-def opened(page: Any, live_server: Any, admin_client: Any, complaints: list[str]) -> Iterator[Any]:
-    """A page with somebody logged in who may do everything; `opened(path, scheme)` goes there."""
+def opened(page: Any, live_server: Any, gate: Gate, admin_client: Any, complaints: list[str]) -> Iterator[Any]:
+    """A page with a superuser logged in; `opened(path, scheme)` goes there."""
     cookie = admin_client.cookies["sessionid"].value
     page.context.add_cookies([{"name": "sessionid", "value": cookie, "url": live_server.url}])
 
     def go(path: str, scheme: str = "light") -> Any:
         page.emulate_media(color_scheme=scheme)
-        page.goto(live_server.url + path)
+        assert page.goto(live_server.url + path).status < 500
         return page
 
-    with requests_come_to_their_end():
+    with gate.opened():
         yield go
-        page.goto("about:blank")
+        page.close()
 
 
-@contextmanager
-def requests_come_to_their_end(quiet: float = 0.3, most: float = 10.0) -> Iterator[None]:
-    """Wait at the end for requests that nobody waits for any more: emptying the tables would be in their way."""
-    under_way: list[float] = [0, time.monotonic()]  # how many, and since when
-    lock = Lock()
+@pytest.fixture
+def streams(admin_user: Any) -> Streamed:
+    return some_streams()
 
-    def count(change: int) -> Callable[..., None]:
-        def counted(**kwargs: Any) -> None:
-            with lock:
-                under_way[:] = [under_way[0] + change, time.monotonic()]
 
-        return counted
+@pytest.fixture
+def events(admin_user: Any) -> Published:
+    return published_events()
 
-    began, ended = count(1), count(-1)
-    request_started.connect(began)
-    request_finished.connect(ended)
-    try:
-        yield
-        deadline = time.monotonic() + most
-        while (under_way[0] > 0 or time.monotonic() < under_way[1] + quiet) and time.monotonic() < deadline:
-            time.sleep(0.02)
-    finally:
-        request_started.disconnect(began)
-        request_finished.disconnect(ended)
+
+@pytest.fixture
+def batches(admin_user: Any) -> Batches:
+    return some_batches()
+
+
+@pytest.fixture
+def shop(admin_user: Any) -> Shop:
+    return a_busy_shop()
+
+
+@pytest.fixture
+def locked_shop(admin_user: Any) -> Iterator[LockedShop]:
+    """A shop in which somebody holds the row of a semaphore."""
+    shop = a_locked_shop()
+    with sessions() as other:
+        other.sql("SET application_name = 'shop-web'")
+        other.open()
+        other.sql("SELECT key FROM pgbus_semaphores WHERE key = 'customer-4702' FOR UPDATE")
+        yield shop
+        other.roll_back()
+
+
+@pytest.fixture
+def shop_with_runs(admin_user: Any) -> None:
+    a_busy_shop()
+    some_streams()
+    a_week_of_runs()
+
+
+@pytest.fixture
+def calm(admin_user: Any) -> None:
+    StreamLog.objects.all().delete()
+    rows.a_worker(queues="*, @*: 10", running=0)

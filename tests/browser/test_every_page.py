@@ -1,6 +1,6 @@
 """
-Every page there is, in Chromium, as projects have them: in German, narrow and dark, on a site of their own under a script's
-prefix, and beside django-unfold.
+Every page in Chromium: with the default settings, in German, narrow and dark, on a site of their own under a
+script prefix, and beside django-unfold.
 
 Which pages there are the URL patterns say (`tools/scale/pages.py`): a new one is not forgotten.
 """
@@ -13,6 +13,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from importlib.util import find_spec
+from itertools import islice
 from typing import Any
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 
@@ -23,19 +24,19 @@ from django.core.wsgi import get_wsgi_application
 from django.urls import include, path
 
 from django_pgbus import admin as ours
-from tests.browser.test_pages import keep, violations
+from tests.browser.checks import NARROW, faults, keep
 from tools.scale.pages import MONITORS, Page, every_page
 from tools.scale.seed import seed
 
 pytestmark = [
     pytest.mark.browser,
-    pytest.mark.slow,
     pytest.mark.timeout(600),
     pytest.mark.django_db(transaction=True, databases="__all__"),
 ]
 
 WITH_UNFOLD = "PGBUS_TEST_UNFOLD"  # read by tests/settings.py
 ROWS = 200
+PARTS = 3  # so that xdist can spread the pages over its processes
 PREFIX = "/tools"
 MOST_STOPS = 80  # of the tabulator that are made on one page: lists have fifty rows of one kind
 REACHABLE = """() => {
@@ -89,20 +90,24 @@ def name_of(page: Page) -> str:
     return page.name.split()[0].replace("pgbus_", "").replace("/", "-")
 
 
-def faults_of(page: Any, complaints: list[str]) -> list[str]:
-    """Return what is wrong with the page that is open, for eyes, fingers and screen readers."""
-    heard = list(complaints)
-    found = violations(page)
-    complaints.clear()  # axe itself measures with a style of its own
-    overflow = page.evaluate("() => document.documentElement.scrollWidth - window.innerWidth")
-    return [*heard, *found, *([f"wider than the window by {overflow}"] if overflow > 0 else [])]
-
-
 def gathered(pages: Iterator[Page], visit: Callable[[Page], list[str]]) -> dict[str, list[str]]:
     """Return the faults of all pages: whoever mends one wants to know of the others."""
-    return {page.name: faults for page in pages if (faults := visit(page))}
+    return {page.name: found for page in pages if (found := visit(page))}
 
 
+@pytest.mark.parametrize("part", range(PARTS))
+def test_accessibility_and_layout(
+    part: int, each: Iterator[Page], strict: None, opened: Any, complaints: list[str]
+) -> None:
+    def visit(page: Page) -> list[str]:
+        shown = opened(page.address)
+        keep(shown, f"every-{name_of(page)}")
+        return faults(shown, complaints, whole=page.name.startswith("pgbus_worker_changelist"))  # one with the frame
+
+    assert gathered(islice(each, part, None, PARTS), visit) == {}
+
+
+@pytest.mark.slow
 def test_in_german_under_the_strictest_policy(
     each: Iterator[Page], settings: Any, strict: None, opened: Any, complaints: list[str]
 ) -> None:
@@ -115,18 +120,19 @@ def test_in_german_under_the_strictest_policy(
         left = [f"English: {word}" for word in ENGLISH if word in text]
         if shown.evaluate("document.documentElement.lang") != "de":
             left.append("not German")
-        return [*left, *faults_of(shown, complaints)]
+        return [*left, *faults(shown, complaints)]
 
     assert gathered(each, visit) == {}
 
 
+@pytest.mark.slow
 def test_narrow_and_dark(each: Iterator[Page], opened: Any, page: Any, complaints: list[str]) -> None:
-    page.set_viewport_size({"width": 390, "height": 800})
+    page.set_viewport_size(NARROW)
 
     def visit(which: Page) -> list[str]:
         shown = opened(which.address, "dark")
         keep(shown, f"narrow-dark-{name_of(which)}")
-        return faults_of(shown, complaints)
+        return faults(shown, complaints)
 
     assert gathered(each, visit) == {}
 
@@ -146,10 +152,12 @@ def stops(page: Any) -> list[str]:
     return []
 
 
+@pytest.mark.slow
 def test_without_a_mouse(each: Iterator[Page], opened: Any) -> None:
     assert gathered(each, lambda page: stops(opened(page.address))) == {}
 
 
+@pytest.mark.slow
 def test_on_a_site_of_ones_own_under_a_scripts_prefix(
     each: Iterator[Page], settings: Any, admin_client: Any, page: Any, complaints: list[str]
 ) -> None:
@@ -210,9 +218,11 @@ class Quiet(WSGIRequestHandler):
 
 
 @pytest.mark.skipif(not find_spec("unfold"), reason="django-unfold is not installed")
+@pytest.mark.slow
 def test_beside_django_unfold() -> None:
     """In a process of its own: unfold takes over the admin when its app is loaded."""
     command = [sys.executable, "-m", "pytest", __file__, "-q", "-p", "no:cacheprovider", "-k", "with_unfold"]
+    command += ["-m", "slow"]
     suffix = f"{os.environ.get('PGBUS_TEST_SUFFIX', '')}_unfold"
     env = {**os.environ, WITH_UNFOLD: "1", "PGBUS_TEST_SUFFIX": suffix}
     for name in [name for name in env if name.startswith("PYTEST_")]:
@@ -223,6 +233,7 @@ def test_beside_django_unfold() -> None:
 
 
 @pytest.mark.skipif(WITH_UNFOLD not in os.environ, reason="django-unfold is not among the apps of this process")
+@pytest.mark.slow
 def test_with_unfold(each: Iterator[Page], opened: Any, page: Any) -> None:
     """Its own scripts and styles are its own matter; our pages are whole in its frame, and what they do works."""
     broken: list[str] = []

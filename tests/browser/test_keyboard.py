@@ -1,4 +1,4 @@
-"""Whatever can be decided can be decided without a mouse, and on a narrow screen."""
+"""Whatever can be decided can be decided without a mouse."""
 
 from __future__ import annotations
 
@@ -8,39 +8,14 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, QueueState, Subscription
-from tests.browser.published import Published, published_events
-from tests.browser.shop import Shop, a_busy_shop
-from tests.browser.streamed import some_streams
-from tests.browser.test_pages import keep, violations
+from tests.browser.batched import Batches
+from tests.browser.checks import reach
+from tests.browser.published import Published
+from tests.browser.shop import Shop
+from tests.browser.streamed import Streamed
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
-
-FAR = 120  # presses of Tab
-
-
-@pytest.fixture
-def shop(admin_user: Any) -> Shop:
-    return a_busy_shop()
-
-
-@pytest.fixture
-def events(admin_user: Any) -> Published:
-    return published_events()
-
-
-def reach(page: Any, selector: str) -> None:
-    """Press Tab until the element has the focus, and shows it."""
-    for _ in range(FAR):
-        page.keyboard.press("Tab")
-        if page.evaluate("selector => document.activeElement.matches(selector)", selector):
-            ring = page.evaluate(
-                "() => { const style = getComputedStyle(document.activeElement);"
-                " return style.outlineStyle + style.boxShadow + style.backgroundColor; }"
-            )
-            assert ring
-            return
-    raise AssertionError(f"{selector} is not reached by {FAR} presses of Tab")
 
 
 def test_a_dead_letter_is_redriven_from_its_page(shop: Shop, opened: Any) -> None:
@@ -118,17 +93,7 @@ def test_from_the_events_to_one_event_to_its_copy_and_redriven(events: Published
     assert Message.objects.get(pk=events.dead.pk).event_id == events.dead.event_id
 
 
-@pytest.mark.parametrize("name", ["queuestate", "worker", "message", "deadletter"])
-def test_a_page_fits_a_narrow_screen(name: str, shop: Shop, opened: Any) -> None:
-    page = opened(reverse(f"admin:pgbus_{name}_changelist"))
-    page.set_viewport_size({"width": 390, "height": 800})
-    keep(page, f"narrow-{name}")
-    assert violations(page) == []
-    assert page.evaluate("() => document.documentElement.scrollWidth <= window.innerWidth")
-
-
-def test_a_group_is_rewound_to_a_position(admin_user: Any, opened: Any) -> None:
-    streams = some_streams()
+def test_a_group_is_rewound_to_a_position(streams: Streamed, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_streamlog_change", args=[streams.ledger.pk]))
     reach(page, "a[href*='/rewind/'][href$='group=totals']")
     page.keyboard.press("Enter")
@@ -144,8 +109,7 @@ def test_a_group_is_rewound_to_a_position(admin_user: Any, opened: Any) -> None:
     assert Cursor.objects.get(group=streams.totals).claimed == 55_000
 
 
-def test_failed_entries_are_chosen_and_discarded(admin_user: Any, opened: Any) -> None:
-    streams = some_streams()
+def test_failed_entries_are_chosen_and_discarded(streams: Streamed, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_streamlog_change", args=[streams.ledger.pk]))
     reach(page, f"input[name=entry][value='{streams.masked.pk}']")
     page.keyboard.press("Space")
@@ -156,3 +120,16 @@ def test_failed_entries_are_chosen_and_discarded(admin_user: Any, opened: Any) -
     page.keyboard.press("Enter")
     page.wait_for_url("**/change/")
     assert not EntryException.objects.filter(pk=streams.masked.pk).exists()
+
+
+def test_from_the_batches_to_a_member_without_a_mouse(batches: Batches, opened: Any) -> None:
+    page = opened(reverse("admin:pgbus_batch_changelist"))
+    for selector, url in (
+        (f"a[href*='/batch/{batches.open.pk}/change/']", f"**/batch/{batches.open.pk}/change/**"),
+        (".pgbus-cards a[href*='state=ready']", "**/message/?batch=*"),
+        (f"a[href*='/message/{batches.member.pk}/change/']", f"**/message/{batches.member.pk}/change/**"),
+        (f".field-member_of a[href*='/batch/{batches.open.pk}/change/']", f"**/batch/{batches.open.pk}/change/**"),
+    ):
+        reach(page, selector)
+        page.keyboard.press("Enter")
+        page.wait_for_url(url)

@@ -1,20 +1,17 @@
-"""Overview and insights, seen: light and dark, narrow, under the strictest policy, without a mouse; and kept up to date."""
+"""The overview and insights: keyboard access and automatic refresh."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 import pytest
-from django.urls import reverse
 
-from django_pgbus.models import DeadLetter, Message, RunCount, StreamLog
+from django_pgbus.models import DeadLetter, Message, RunCount
 from tests.admin import rows
+from tests.browser.checks import keep, reach, stop_clock, violations
 from tests.browser.measured import a_week_of_runs
-from tests.browser.shop import a_busy_shop
-from tests.browser.streamed import some_streams
-from tests.browser.test_keyboard import reach
-from tests.browser.test_pages import assert_clean, keep, violations
+from tests.browser.shop import Shop
+from tests.browser.states import insights, overview
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
@@ -27,80 +24,20 @@ KEEPS_TAB_HIDDEN = """hidden => {
 }"""
 
 
-def overview() -> str:
-    return reverse("admin:app_list", args=["pgbus"])
-
-
-def insights(**query: str) -> str:
-    return reverse("admin:pgbus_runcount_changelist", query=query)
-
-
-PAGES: dict[str, Callable[[], str]] = {
-    "overview": overview,
-    "insights": insights,
-    "insights-day": lambda: insights(window="24h", order="slowest"),
-    "insights-week": lambda: insights(window="7d"),
-    "insights-task": lambda: insights(task="shop.tasks.payments.charge"),
-    "insights-nothing": lambda: insights(task="shop.tasks.none"),
-}
-
-
 @pytest.fixture
-def shop(admin_user: Any) -> None:
-    a_busy_shop()
-    some_streams()
+def runs(admin_user: Any) -> None:
     a_week_of_runs()
 
 
 @pytest.fixture
-def calm(admin_user: Any) -> None:
-    StreamLog.objects.all().delete()
-    rows.a_worker(queues="*, @*: 10", running=0)
-
-
-@pytest.fixture
 def clocked(page: Any) -> Any:
-    """The page's clock in our hands, so that nobody waits for five seconds."""
-    page.clock.install()
+    """The page's clock, which advances only when the test says so."""
+    stop_clock(page)
     return page.clock
 
 
-@pytest.mark.parametrize("name", PAGES)
-def test_a_page_is_accessible_in_light_and_dark(
-    name: str, shop: None, strict: None, opened: Any, complaints: list[str]
-) -> None:
-    assert_clean(opened, complaints, PAGES[name](), name)
-
-
-@pytest.mark.parametrize("name", ["overview", "insights"])
-def test_an_empty_page_says_so(name: str, calm: None, strict: None, opened: Any, complaints: list[str]) -> None:
-    assert_clean(opened, complaints, PAGES[name](), f"{name}-empty")
-
-
-@pytest.mark.parametrize("name", ["overview", "insights", "insights-week"])
-def test_a_page_fits_a_narrow_screen(name: str, shop: None, opened: Any) -> None:
-    page = opened(PAGES[name]())
-    page.set_viewport_size({"width": 390, "height": 800})
-    keep(page, f"narrow-{name}")
-    assert violations(page) == []
-    assert page.evaluate("() => document.documentElement.scrollWidth <= window.innerWidth")
-
-
-@pytest.mark.parametrize("name", ["overview", "insights"])
-def test_the_tables_fit_an_ordinary_screen(name: str, shop: None, opened: Any) -> None:
-    page = opened(PAGES[name]())
-    too_wide = "one => one.scrollWidth > one.clientWidth"
-    assert (
-        page.evaluate(
-            f"() => [...document.querySelectorAll('.pgbus-scroll')].filter({too_wide}).map("
-            "one => `${one.getAttribute('aria-labelledby')}: ${one.scrollWidth} > ${one.clientWidth}`)"
-        )
-        == []
-    )
-
-
 def test_the_numbers_behind_a_chart_are_reached_without_a_mouse(
-    shop: None, strict: None, opened: Any, complaints: list[str]
+    runs: None, strict: None, opened: Any, complaints: list[str]
 ) -> None:
     page = opened(insights())
     reach(page, "#pgbus-numbers-runs summary")
@@ -115,14 +52,14 @@ def test_the_numbers_behind_a_chart_are_reached_without_a_mouse(
     reach(page, "#pgbus-numbers-runs .pgbus-scroll")  # scrolled by the arrow keys
 
 
-def test_from_a_warning_to_the_page_behind_it_without_a_mouse(shop: None, opened: Any) -> None:
+def test_from_a_warning_to_the_page_behind_it_without_a_mouse(shop: Shop, opened: Any) -> None:
     page = opened(overview())
     reach(page, ".pgbus-warnings a[href*='/worker/']")
     page.keyboard.press("Enter")
     page.wait_for_url("**/worker/")
 
 
-def test_a_task_is_chosen_without_a_mouse(shop: None, opened: Any) -> None:
+def test_a_task_is_chosen_without_a_mouse(runs: None, opened: Any) -> None:
     page = opened(insights())
     reach(page, "#pgbus-task")
     page.keyboard.type("shop.tasks.payments.charge")
@@ -217,7 +154,7 @@ def test_it_rests_while_the_tab_is_hidden(calm: None, clocked: Any, opened: Any)
     assert len(asked) == 1, "at once when it is seen again"
 
 
-def test_focus_scrolling_and_what_is_open_stay(shop: None, clocked: Any, opened: Any) -> None:
+def test_focus_scrolling_and_what_is_open_stay(shop_with_runs: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     page.locator("#pgbus-hour summary").click()

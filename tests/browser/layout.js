@@ -1,0 +1,57 @@
+/*
+ * Returns the layout faults of the open page, as sentences. The rules compare rendered boxes, so they hold for any markup
+ * and stylesheet that a Django version brings.
+ */
+() => {
+  // Blocks that fill the width of their column.
+  const WIDE = `.pgbus-tabs, #toolbar, .results, #result_list, .pgbus-scroll, .pgbus-table:not(.pgbus-narrow), .pgbus-cards,
+    .pgbus-facts, .pgbus-attempts, .pgbus-standing, .pgbus-warnings, .pgbus-charts`;
+  // Blocks that have no other block beside them in their column.
+  const STACKED = `${WIDE}, h1, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty, .pgbus-search, .pgbus-jump,
+    .pgbus-refresh, .pgbus-choice, .pgbus-confirm > p, #change-history`;
+  const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, #changelist-filter";
+  const SLACK = 1; // pixels, for rounding
+  const SHARE = 0.85; // of the column's width; the rest allows for padding and gaps
+
+  const content = document.querySelector("#content");
+  const all = (selector) => [...content.querySelectorAll(selector)].filter((one) => one.checkVisibility());
+  const name = (one) => one.localName + (one.id ? `#${one.id}` : [...one.classList].map((word) => `.${word}`).join(""));
+  const column = (one) => one.parentElement.closest(COLUMNS) ?? content;
+  const box = (one) => {
+    if (one.localName !== "h1") return one.getBoundingClientRect();
+    const text = new Range(); // Django floats the object tools over the empty end of the heading.
+    text.selectNodeContents(one);
+    return text.getBoundingClientRect();
+  };
+  const shared = (a, b, from, to) => Math.min(a[to], b[to]) - Math.max(a[from], b[from]) > SLACK;
+  const sameRow = (a, b) => shared(box(a), box(b), "top", "bottom");
+  const faults = [];
+
+  const overflow = document.documentElement.scrollWidth - innerWidth;
+  if (overflow > 0) faults.push(`the page is ${overflow}px wider than the window`);
+
+  const filter = content.querySelector("#changelist-filter");
+  for (const one of all(WIDE)) {
+    const style = getComputedStyle(column(one));
+    let room = column(one).clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
+    if (filter && box(filter).width < room / 2) room -= box(filter).width;
+    if (box(one).width < SHARE * room) faults.push(`${name(one)} takes ${Math.round(box(one).width)}px of ${Math.round(room)}px`);
+  }
+
+  const lastTool = all(".object-tools a").at(-1);
+  if (lastTool && innerWidth > 1024 && box(lastTool).right < SHARE * box(content).right) {
+    faults.push("the object tools are not at the end of the title's row");
+  }
+
+  // A table may be larger than the block that scrolls it, so that block stands for it.
+  const blocks = all(`${STACKED}, ${COLUMNS}, .object-tools a`).filter((one) => one.localName !== "table");
+  blocks.forEach((a, index) => {
+    if (box(a).right > box(content).right + SLACK) faults.push(`${name(a)} extends beyond the content`);
+    for (const b of blocks.slice(index + 1)) {
+      if (a.contains(b) || !sameRow(a, b)) continue;
+      if (shared(box(a), box(b), "left", "right")) faults.push(`${name(a)} overlaps ${name(b)}`);
+      else if (a.matches(STACKED) && b.matches(STACKED) && column(a) === column(b)) faults.push(`${name(a)} is beside ${name(b)}`);
+    }
+  });
+  return faults;
+}
