@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import uuid
+from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
+import pytest
+
 import django_pgbus
 from django_pgbus.queues.models import Message
-from django_pgbus.worker import doctor
+from django_pgbus.worker import doctor, doctor_project
 from django_pgbus.worker.findings import Finding, Grade
 from django_pgbus.worker.models import Worker
 from tests.jobs import noop
+from tests.sessions import execute
+from tests.streams.following import nothing_declared
 
 # The server of the tests need not survive a crash; what is said of that is tested by name.
 OF_THE_TESTS = {"fsync", "full_page_writes", "synchronous_commit"}
@@ -36,15 +41,40 @@ def message(**fields: Any) -> Message:
     return Message.objects.create(**{"queue": "default", "task": noop.module_path, "payload": "{}", **fields})
 
 
-def complaints() -> list[Finding]:
-    """Return what is wrong, but for what is of the tests' server."""
-    return [one for one in doctor.examine() if one.grade is not Grade.OK and one.where not in OF_THE_TESTS]
+@pytest.fixture
+def healthy(transactional_db: None) -> Iterator[None]:
+    """A database with one worker and nothing to complain about. The tests that expect no complaint verify it."""
+    for (table,) in execute("SELECT relid::regclass FROM pg_stat_user_tables WHERE n_dead_tup > 0"):
+        execute(f"VACUUM {table}")
+    Worker.objects.all().delete()
+    worker_row()
+    with nothing_declared():
+        yield
+
+
+def findings(subject: str | None = None) -> list[Finding]:
+    """
+    Return the doctor's findings about one subject, or about all.
+
+    Only the check for that subject runs, because a full examination is slow. The project's system checks are skipped
+    too: they do not depend on the database, and the tests of the command run them.
+    """
+    with pytest.MonkeyPatch.context() as patched:
+        patched.setattr(doctor_project, "configuration", lambda: ())
+        if subject is not None:
+            patched.setattr(doctor, "LOOKS", {subject: doctor.LOOKS[subject]})
+        return [one for one in doctor.examine() if subject in {None, one.subject}]
+
+
+def complaints(subject: str | None = None) -> list[Finding]:
+    """Return the warnings and failures, except those about the test server's durability."""
+    return [one for one in findings(subject) if one.grade is not Grade.OK and one.where not in OF_THE_TESTS]
 
 
 def complaint(subject: str, where: str) -> Finding:
     """Return the only complaint there is about this thing, and be sure that it names what to do."""
-    found = complaints()
-    (one,) = [one for one in found if (one.subject, one.where) == (subject, where)] or [None]
+    found = complaints(subject)
+    (one,) = [one for one in found if one.where == where] or [None]
     assert one is not None, found
     assert one.remedy
     return one

@@ -24,6 +24,7 @@ from django_pgbus.worker.findings import Finding, Grade, as_document
 from django_pgbus.worker.models import Worker
 from tests.jobs import noop
 from tests.worker.doctors import complaint, complaints, message, worker_row
+from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
 
@@ -103,6 +104,7 @@ def test_what_cannot_be_looked_at_says_so_and_the_rest_is_looked_at(healthy, mon
     assert [one for one in found if one.subject == "transactions"]
 
 
+@pytest.mark.processes
 def test_a_database_that_cannot_be_reached_is_one_line_and_the_exit_code():
     done = subprocess.run(
         [sys.executable, "-m", "django", "pgbus_doctor", "--no-color"],

@@ -16,6 +16,7 @@ from django_pgbus.worker.findings import Grade
 from tests.sessions import execute
 from tests.streams.following import a_group, a_stream
 from tests.worker.doctors import complaint, complaints, message
+from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
 
@@ -261,4 +262,4 @@ def test_positions_of_a_log_that_are_taken_are_seen(healthy):
     execute(f"SELECT setval('{sequence}', 3)")
 
     execute(complaint("sequences", sequence).remedy.split(";")[0])
-    assert not [one for one in complaints() if one.subject == "sequences"]
+    assert complaints("sequences") == []

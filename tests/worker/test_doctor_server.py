@@ -9,11 +9,12 @@ from django.db import connection
 from django.test import override_settings
 
 from django_pgbus.postgres.listen import Listener
-from django_pgbus.worker import doctor, doctor_server
+from django_pgbus.worker import doctor_server
 from django_pgbus.worker.findings import Grade
 from tests.sessions import execute
 from tests.streams.following import a_stream
-from tests.worker.doctors import complaint, complaints
+from tests.worker.doctors import complaint, complaints, findings
+from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
 
@@ -61,14 +62,14 @@ def test_settings_that_are_wide_enough_are_not(healthy, session_options, options
 def test_a_server_that_forgets_commits_is_named(transactional_db, setting, grade):
     """As that of the tests does."""
     on = execute("SELECT current_setting(%s)", [setting]) == [("on",)]
-    found = [one.grade for one in doctor.examine() if one.where == setting]
+    found = [one.grade for one in findings("settings") if one.where == setting]
     assert found == ([] if on else [grade])
 
 
 def test_a_session_that_is_never_ended_is_worth_a_word(healthy, session_options):
     session_options("-c synchronous_commit=on -c idle_in_transaction_session_timeout=0")
     wrong = execute("SELECT current_setting('fsync')") == [("off",)]
-    (said,) = [one.text for one in doctor.examine() if one.subject == "settings" and one.grade is Grade.OK] or [None]
+    (said,) = [one.text for one in findings("settings") if one.grade is Grade.OK] or [None]
     assert said is None if wrong else "idle_in_transaction_session_timeout" in said
 
 
@@ -143,7 +144,7 @@ def as_reader(session_options):
 
 def test_a_role_that_may_all_has_nothing_to_complain_about(healthy, as_reader):
     assert complaints() == []
-    (said,) = [one.text for one in doctor.examine() if one.subject == "permissions"]
+    (said,) = [one.text for one in findings("permissions")]
     assert said.startswith(f"the role {ROLE} may do what a worker does; of the sessions of other roles")
 
 

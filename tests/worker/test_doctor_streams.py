@@ -15,10 +15,11 @@ from django.utils import timezone
 from django_pgbus import Stream, consume
 from django_pgbus.models import Cursor, EntryException, RangeLease, Worker
 from django_pgbus.streams import groups
-from django_pgbus.worker import doctor, doctor_streams
+from django_pgbus.worker import doctor_streams
 from django_pgbus.worker.findings import Grade
 from tests.sessions import execute, until
 from tests.streams.following import Claimer, a_group, a_stream, nothing, nothing_declared
+from tests.worker.doctors import findings
 
 Look = Callable[..., list[tuple[str, str]]]
 WORKER: dict[str, Any] = {
@@ -41,8 +42,7 @@ def look(transactional_db: None) -> Iterator[Look]:
         Worker.objects.all().delete()
         if follows:
             Worker.objects.create(**WORKER, id=uuid.uuid4(), streams=follows)
-        everything = list(doctor.examine())
-        return [(one.grade, f"{one.text} | {one.remedy}") for one in everything if one.subject == "streams"]
+        return [(one.grade, f"{one.text} | {one.remedy}") for one in findings("streams")]
 
     with nothing_declared():
         yield found

@@ -9,6 +9,7 @@ from django_pgbus.worker import doctor_vacuum
 from django_pgbus.worker.findings import Grade
 from tests.sessions import execute, sessions
 from tests.worker.doctors import complaint, complaints
+from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
 
@@ -36,7 +37,7 @@ def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
         execute("DELETE FROM pgbus_levels")
         execute("SELECT pg_stat_force_next_flush()")
         execute("SELECT 1")
-        lag = [one for one in complaints() if one.where == "pgbus_levels" and one.grade is Grade.WARN]
+        lag = [one for one in complaints("autovacuum") if one.where == "pgbus_levels" and one.grade is Grade.WARN]
     finally:
         execute("ALTER TABLE pgbus_levels RESET (autovacuum_enabled)")
     assert "lags behind: pgbus_levels has 500 dead rows beside 0 living ones, last vacuumed" in lag[0].text
