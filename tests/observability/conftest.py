@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import pytest
+from django.db import transaction
 from django.test import Client
+from django.utils import translation
 
+from django_pgbus.observability.mcp.reading import PATIENCE, READ_ONLY
 from tests.admin.conftest import login as login
 from tests.observability.reading import TOKEN
 
@@ -16,3 +21,22 @@ def monitor(settings: Any) -> Client:
     """A client that knows the token."""
     settings.PGBUS = {"METRICS_TOKEN": TOKEN}
     return Client(headers={"Authorization": f"Bearer {TOKEN}"})
+
+
+@pytest.fixture
+def mcp_on_test_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    """
+    Run MCP tools read-only on the test's own connection, for tests of what the tools answer.
+
+    The server opens a connection per call, which is slow and sees only committed rows. `mcp/test_reading.py`,
+    `mcp/test_tools.py` and `mcp/test_http.py` test with that connection.
+    """
+
+    @contextmanager
+    def reading() -> Iterator[None]:
+        with translation.override(None), transaction.atomic():
+            READ_ONLY.tuples(milliseconds=str(PATIENCE))
+            yield
+            transaction.set_rollback(True)  # also ends the read-only mode
+
+    monkeypatch.setattr("django_pgbus.observability.mcp.server.reading", reading)

@@ -406,8 +406,9 @@ def asks_wrongly(readings: Readings) -> None:
 def test_a_section_that_fails_leaves_out_its_own(
     name: str, fault: Any, transactional: bool, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(look, "STATEMENT_TAKES", 50)
     whole = Scraped()
+    if fault is hangs:  # the timeout applies to the other sections too, so it must allow for a busy machine
+        monkeypatch.setattr(look, "STATEMENT_TAKES", 400)
     broken(monkeypatch, name, fault)
     found = Scraped()
     assert found.up() == {**dict.fromkeys(NAMES, 1), name: 0}

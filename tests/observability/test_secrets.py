@@ -12,6 +12,7 @@ import io
 import json
 import logging
 from collections.abc import Iterator
+from itertools import product
 from typing import Any
 
 import pytest
@@ -122,6 +123,7 @@ def test_it_is_in_no_span(told: list[str], spans: Spans) -> None:
     assert not leaks(told_by_spans(spans.all()), "spans")
 
 
+@pytest.mark.extended
 def test_it_is_on_no_page(told: list[str]) -> None:
     client = Client()
     client.force_login(get_user_model().objects.create_superuser("ann"))
@@ -148,10 +150,8 @@ def test_it_is_in_no_number_of_monitors(told: list[str], settings: Any, minute: 
     assert not leaks(f"{minute.gauges}{minute.counters}", "AppSignal")
 
 
-@pytest.mark.parametrize("allowed", [False, True])
-@pytest.mark.parametrize("asked", [False, True])
-def test_no_tool_of_the_mcp_server_tells_it(told: list[str], settings: Any, allowed: bool, asked: bool) -> None:
-    settings.PGBUS = {"MCP_PAYLOADS": allowed}
+@pytest.mark.usefixtures("mcp_on_test_connection")
+def test_no_tool_of_the_mcp_server_tells_it(told: list[str], settings: Any) -> None:
     event = DeadLetter.objects.get(event_id__isnull=False).event_id
     given: dict[str, list[dict[str, Any]]] = {
         "pgbus_queue": [{"name": "default"}, {"name": "unserved"}],
@@ -160,19 +160,21 @@ def test_no_tool_of_the_mcp_server_tells_it(told: list[str], settings: Any, allo
     }
     jobs = [{"id": job.pk} for table in TABLES for job in table.objects.all()]
     given |= {"pgbus_job": jobs, "pgbus_why": jobs}
-    for tool in TOOLS:
-        payload = {"include_payload": asked} if "include_payload" in TOOLS[tool].asked.model_fields else {}
-        for question in given.get(tool, [{}]):
-            assert not leaks(json.dumps(ask(tool, **question, **payload)), tool)
+    for allowed, tool in product((False, True), TOOLS):
+        settings.PGBUS = {"MCP_PAYLOADS": allowed}
+        has_payload = "include_payload" in TOOLS[tool].asked.model_fields
+        payloads = [{"include_payload": False}, {"include_payload": True}] if has_payload else [{}]
+        for question, payload in product(given.get(tool, [{}]), payloads):
+            assert not leaks(json.dumps(ask(tool, **question, **payload)), (tool, allowed, payload))
 
 
-@pytest.mark.parametrize("as_json", [False, True])
-def test_the_doctor_does_not_tell_it(told: list[str], as_json: bool) -> None:
-    out = io.StringIO()
-    with contextlib.suppress(SystemExit):
-        call_command("pgbus_doctor", json=as_json, stdout=out, stderr=out)
-    assert "unserved" in out.getvalue()
-    assert not leaks(out.getvalue(), "doctor")
+def test_the_doctor_does_not_tell_it(told: list[str]) -> None:
+    for as_json in (False, True):
+        out = io.StringIO()
+        with contextlib.suppress(SystemExit):
+            call_command("pgbus_doctor", json=as_json, stdout=out, stderr=out)
+        assert "unserved" in out.getvalue()
+        assert not leaks(out.getvalue(), "doctor")
 
 
 def every_page_about_it() -> Iterator[str]:

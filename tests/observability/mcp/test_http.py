@@ -76,7 +76,7 @@ def _answered(answers: dict[str, Any], places: Places) -> None:
     assert answers["pgbus_why"].structured_content["id"] == places.parked.pk
 
 
-@pytest.mark.parametrize("mode", ["auto", "legacy"])
+@pytest.mark.parametrize("mode", ["auto", pytest.param("legacy", marks=pytest.mark.extended)])
 def test_the_client_lists_and_calls_every_tool(places: Places, application: Any, mode: Any) -> None:
     async def talk() -> dict[str, Any]:
         with anyio.fail_after(PATIENCE):
@@ -109,6 +109,7 @@ def served(application: Any) -> Iterator[str]:
     assert not thread.is_alive()
 
 
+@pytest.mark.processes
 def test_a_real_server_serves_it_beside_django(places: Places, served: str) -> None:
     async def talk() -> dict[str, Any]:
         with anyio.fail_after(PATIENCE):

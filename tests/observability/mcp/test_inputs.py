@@ -8,7 +8,6 @@ import pytest
 
 from django_pgbus.observability.mcp import server
 from tests.admin import rows
-from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask, refusal
 
 IDS: list[Any] = [
@@ -44,7 +43,8 @@ def nothing_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("id", IDS, ids=repr)
-@COMMITTED
+@pytest.mark.django_db
+@pytest.mark.usefixtures("mcp_on_test_connection")
 def test_no_id_of_a_job(id: Any) -> None:
     for tool in ("pgbus_job", "pgbus_why"):
         text = refusal(tool, id=id)
@@ -82,7 +82,8 @@ def test_no_limit(tool: str, limit: Any) -> None:
     assert refusal(tool, limit=limit).startswith("limit: ")
 
 
-@COMMITTED
+@pytest.mark.django_db
+@pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("before", [0, -1, "x", "\x00", 2**63, 1.5, [], True], ids=repr)
 def test_no_page(before: Any) -> None:
     assert "page" in (text := refusal("pgbus_jobs", before=before)) or text.startswith("before: ")
@@ -99,13 +100,15 @@ def test_what_a_tool_does_not_take() -> None:
     assert "hunter2" not in refusal("pgbus_hunter2")
 
 
-@COMMITTED
+@pytest.mark.django_db
+@pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("id", ["not an id", "0192b3f4", "{}", "'; DROP TABLE pgbus_messages; --"])
 def test_no_id_of_an_event(id: str) -> None:
     assert refusal("pgbus_event", id=id).startswith("That is no id of an event")
 
 
-@COMMITTED
+@pytest.mark.django_db
+@pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("text", ["%", "_", "\\", "'", "%s", "{}", "💥", "İ"])
 def test_a_text_is_only_a_text(text: str) -> None:
     rows.a_message(queue="default")

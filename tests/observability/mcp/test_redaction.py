@@ -14,10 +14,9 @@ import pytest
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_failed, a_group, a_stream, append
-from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
 
 HERE = "tests.observability.mcp.carrying"
 OPEN = "open-sesame-4711"  # nobody says that it is sensitive

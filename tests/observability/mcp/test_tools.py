@@ -253,6 +253,7 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> Any:
     return count
 
 
+@pytest.mark.extended
 def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted: Any) -> None:
     rows.a_message(**rows.event(event_id=EVENT))
     few = {name: counted(name, given)[0] for name, given in questions(places).items()}

@@ -17,7 +17,7 @@ from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask
 from tests.sessions import sessions
 
-pytestmark = COMMITTED
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]
 
 
 def why(job: Any) -> Any:
@@ -176,6 +176,7 @@ def test_behind_a_holder_that_fell_silent() -> None:
     assert told["waits_for_limit"]["silent"] == 1
 
 
+@COMMITTED
 def test_behind_a_transaction_that_holds_the_semaphore() -> None:
     rows.a_limit("printer")
     job = rows.a_parked("printer")
