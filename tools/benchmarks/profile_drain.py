@@ -121,6 +121,8 @@ def _drain(bench: Bench, database: Database, jobs: int, stacks: Path) -> dict[st
         if spy is not None:
             spy.send_signal(signal.SIGINT)  # the only end after which it writes
             spy.wait()
+    if not done:
+        raise RuntimeError(f"All {jobs} jobs had started before the measurement began. Pass a larger --jobs.")
     processor = {name: (after[name] - before.get(name, 0)) / done * 1e6 for name in after}
     shares = _shares(stacks.read_text().splitlines()) if spy is not None and stacks.exists() else Counter[str]()
     total = sum(shares.values())
