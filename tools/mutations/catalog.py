@@ -71,9 +71,10 @@ MUTATIONS = (
     # Concurrency limits and unique keys
     Mutation(
         "limit-off-by-one",
-        old="if len(held) >= terms.to:",
-        new="if len(held) > terms.to:",
-        tests=("tests/concurrency/test_limits.py", "tests/races/test_promotion.py"),
+        # Promotion compares with the limit in three places that mask each other, so change the limit they all read.
+        old="to=declared.to",
+        new="to=declared.to + 1",
+        tests=("tests/concurrency/test_limits.py",),
     ),
     Mutation(
         "promotion-without-lock",
