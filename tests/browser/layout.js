@@ -7,8 +7,8 @@
   const WIDE = `.pgbus-tabs, #toolbar, .results, #result_list, .pgbus-scroll, .pgbus-table:not(.pgbus-narrow), .pgbus-cards,
     .pgbus-facts, .pgbus-attempts, .pgbus-standing, .pgbus-warnings, .pgbus-charts`;
   // Blocks that have no other block beside them in their column.
-  const STACKED = `${WIDE}, h1, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty, .pgbus-search, .pgbus-jump,
-    .pgbus-refresh, .pgbus-choice, .pgbus-confirm > p, #change-history`;
+  const STACKED = `${WIDE}, h1, #content > h2, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty,
+    .pgbus-search, .pgbus-jump, .pgbus-refresh, .pgbus-choice, .pgbus-confirm > p, #change-history`;
   const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, #changelist-filter";
   const SLACK = 1; // pixels, for rounding
   const SHARE = 0.85; // of the column's width; the rest allows for padding and gaps
@@ -18,7 +18,7 @@
   const name = (one) => one.localName + (one.id ? `#${one.id}` : [...one.classList].map((word) => `.${word}`).join(""));
   const column = (one) => one.parentElement.closest(COLUMNS) ?? content;
   const box = (one) => {
-    if (one.localName !== "h1") return one.getBoundingClientRect();
+    if (!one.matches("h1, h2")) return one.getBoundingClientRect();
     const text = new Range(); // Django floats the object tools over the empty end of the heading.
     text.selectNodeContents(one);
     return text.getBoundingClientRect();
