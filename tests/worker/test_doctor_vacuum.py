@@ -29,6 +29,7 @@ def test_autovacuum_that_is_off_for_a_table_fails(healthy, options):
 
 def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
     monkeypatch.setattr(doctor_vacuum, "MANY_DEAD", 100)
+    execute("VACUUM pgbus_levels")
     execute("ALTER TABLE pgbus_levels SET (autovacuum_enabled = false)")
     try:
         execute(
