@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import logging
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,6 +12,7 @@ from django.contrib.auth import get_user_model
 from django.contrib.auth.models import Permission
 from django.test import Client
 
+from django_pgbus.admin.base import PgbusAdmin
 from django_pgbus.concurrency import stats_sql
 from django_pgbus.models import (
     Archived,
@@ -59,6 +61,22 @@ def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
         assert UP_SINCE in sql
         longer = sql.replace(UP_SINCE, "(statement_timestamp() - interval '1 day')")
         monkeypatch.setattr(stats_sql, name, Statement(sql=longer))
+
+
+@pytest.fixture
+def short_lists(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Show five rows per list page, for tests that request many lists and do not depend on their length."""
+    monkeypatch.setattr(PgbusAdmin, "list_per_page", 5)
+
+
+@pytest.fixture
+def unlogged_refusals() -> Iterator[None]:
+    """Silence Django's warning for each 4xx response: formatting its traceback takes longer than the request."""
+    log = logging.getLogger("django.request")
+    level = log.level
+    log.setLevel(logging.ERROR)
+    yield
+    log.setLevel(level)
 
 
 @pytest.fixture

@@ -165,6 +165,7 @@ def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) 
     assert max(many.values()) <= 25
 
 
+@pytest.mark.usefixtures("short_lists")
 def test_nothing_counts_without_an_end(admin_client: Client) -> None:
     rows.a_worker()
     StreamLog.objects.all().delete()

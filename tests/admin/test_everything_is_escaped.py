@@ -147,9 +147,25 @@ def of_admin() -> list[Page]:
     return [page for page in every_page() if page.address.startswith("/admin/") and page.status == 200]
 
 
+def is_list_variant(page: Page) -> bool:
+    """Return whether the page is a list with a filter, search, order or page number."""
+    return "_changelist" in page.name and "?" in page.address
+
+
 def test_on_every_page(client: Client) -> None:
+    assert_escaped(client, [page for page in of_admin() if not is_list_variant(page)])
+
+
+@pytest.mark.extended
+@pytest.mark.usefixtures("short_lists")
+def test_on_every_variant_of_a_list(client: Client) -> None:
+    assert_escaped(client, [page for page in of_admin() if is_list_variant(page)])
+
+
+def assert_escaped(client: Client, visited: list[Page]) -> None:
+    assert visited
     told = {}
-    for page in of_admin():
+    for page in visited:
         text = harmless(client, page.address)
         assert ANN not in text, page.name
         assert "&amp;lt;" not in text, f"{page.name} escapes twice"
@@ -159,6 +175,8 @@ def test_on_every_page(client: Client) -> None:
     assert silent == []
 
 
+@pytest.mark.extended
+@pytest.mark.usefixtures("short_lists")
 def test_in_what_is_asked_for(client: Client) -> None:
     """What stands in an address comes from outside, too."""
     names = (
@@ -183,6 +201,8 @@ def test_in_what_is_asked_for(client: Client) -> None:
             harmless(client, f"{path}?{asked}", status={200, 400})
 
 
+@pytest.mark.extended
+@pytest.mark.usefixtures("short_lists")
 def test_in_what_a_decision_tells_and_the_log_keeps(client: Client) -> None:
     for page in of_admin():
         if page.name.split()[0].endswith(("_changelist", "_change", "_history", "_entry")) or "pgbus" not in page.name:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from typing import Any
 
 import pytest
+from django.db import transaction
 from django.test import Client
 from django.urls import reverse
 
@@ -23,13 +25,16 @@ QUERIES = [
 ]
 
 
-@pytest.mark.parametrize(("model", "name"), QUERIES)
-def test_a_text_that_postgresql_cannot_hold(model: str, name: str, places: Places, admin_client: Client) -> None:
+@pytest.mark.parametrize(
+    "given",
+    ["a%00b", *(pytest.param(text, marks=pytest.mark.extended) for text in ("%00", "%5Cud800", "9" * 30))],
+)
+def test_a_text_that_postgresql_cannot_hold(given: str, places: Places, admin_client: Client) -> None:
     """A request that names an encoding of its own brings half of a surrogate pair."""
-    path = reverse(f"admin:pgbus_{model}_changelist")
-    for given in ("%00", "a%00b", "%5Cud800", "9" * 30):
+    for model, name in QUERIES:
+        path = reverse(f"admin:pgbus_{model}_changelist")
         response = admin_client.get(f"{path}?{name}={given}", CONTENT_TYPE="text/plain; charset=unicode_escape")
-        assert response.status_code in {200, 302}, given
+        assert response.status_code in {200, 302}, (model, name)
 
 
 MOMENTS = [
@@ -43,34 +48,34 @@ MOMENTS = [
 ]
 
 
+def assert_answers(client: Client, path: str, data: dict[str, Any]) -> None:
+    """Post a form and roll back its effects, so that the next post finds the same rows."""
+    with transaction.atomic():
+        assert client.post(path, data).status_code in {200, 302}, data
+        transaction.set_rollback(True)
+
+
 @pytest.mark.filterwarnings("ignore:.*received a naive datetime")
-@pytest.mark.parametrize("seen", MOMENTS)
 @pytest.mark.parametrize(
     ("model", "action", "across"),
     [("message", "hand_back", 0), ("delayed", "run_now", 1), ("deadletter", "redrive", 1), ("streamlog", "", 0)],
 )
 def test_a_moment_that_postgresql_cannot_hold(
-    model: str, action: str, across: int, seen: str, places: Places, admin_client: Client
+    model: str, action: str, across: int, places: Places, admin_client: Client
 ) -> None:
     path = reverse(f"admin:pgbus_{model}_changelist")
-    data = {
-        "action": action,
-        "_selected_action": places.running.pk,
-        "select_across": across,
-        "post": "yes",
-        "seen": seen,
-    }
+    data = {"action": action, "_selected_action": places.running.pk, "select_across": across, "post": "yes"}
     if model == "streamlog":
         query = {"stream": places.stream.pk, "group": "totals"}
         path = reverse("admin:pgbus_streamlog_redrive_dead", query=query)
-    assert admin_client.post(path, data).status_code in {200, 302}
+    for seen in MOMENTS:
+        assert_answers(admin_client, path, {**data, "seen": seen})
 
 
-@pytest.mark.parametrize("seen_at", MOMENTS)
-def test_a_moment_of_a_key_that_postgresql_cannot_hold(seen_at: str, places: Places, admin_client: Client) -> None:
+def test_a_moment_of_a_key_that_postgresql_cannot_hold(places: Places, admin_client: Client) -> None:
     path = reverse("admin:pgbus_semaphore_discard_parked", query={"key": places.semaphore.key})
-    response = admin_client.post(path, {"post": "yes", "up_to": "9", "seen_at": seen_at})
-    assert response.status_code in {200, 302}
+    for seen_at in MOMENTS:
+        assert_answers(admin_client, path, {"post": "yes", "up_to": "9", "seen_at": seen_at})
 
 
 def test_a_moment_is_that_moment_whatever_its_offset() -> None:

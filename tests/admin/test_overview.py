@@ -368,7 +368,11 @@ def slow() -> Any:
 
 
 @pytest.mark.parametrize("part", overview.PARTS)
-@pytest.mark.parametrize("fault", [away, wrong, failing], ids=lambda fault: fault.__name__)
+@pytest.mark.parametrize(
+    "fault",
+    [pytest.param(away, marks=pytest.mark.extended), pytest.param(wrong, marks=pytest.mark.extended), failing],
+    ids=lambda fault: fault.__name__,
+)
 def test_a_part_that_fails_leaves_the_others_alone(
     part: str, fault: Callable[[], Any], places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -7,7 +7,6 @@ one rule for each kind of page. A page of a kind that is not known fails loudly.
 
 from __future__ import annotations
 
-import logging
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -35,7 +34,11 @@ pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
 
 ROWS: Final = 200
 LOGIN: Final = "/admin/login/?next="
-METHODS: Final = ("get", "head", "options", "post", "put", "patch", "delete")
+BY_METHODS: Final = pytest.mark.parametrize(
+    "methods",
+    [("get", "post"), pytest.param(("head", "options", "put", "patch", "delete"), marks=pytest.mark.extended)],
+    ids="-".join,
+)
 READING: Final = ("get", "head")
 EXEMPT: Final = ("django_migrations", "django_session", "auth_", "django_content_type")  # say nothing about work
 
@@ -188,13 +191,13 @@ class Person:
             staff = {"is_staff": who is not Who.CUSTOMER, "is_superuser": who is Who.SUPERUSER}
             self.user = get_user_model().objects.create(username=who.value, **staff)
             self.client.force_login(self.user)
+        if who is Who.CUSTOMER:
+            self.user.user_permissions.set(Permission.objects.filter(content_type__app_label="pgbus"))
 
     def may(self, page: Page) -> None:
         """Give the permissions that this kind of person has for a page."""
         ours = Permission.objects.filter(content_type__app_label="pgbus")
         match self.who:
-            case Who.CUSTOMER:
-                self.user.user_permissions.set(ours)
             case Who.VIEWER:
                 self.user.user_permissions.set(ours.filter(codename=page.view))
             case Who.DECIDER:
@@ -220,32 +223,44 @@ def seeded(django_db_setup: None, django_db_blocker: Any) -> Iterator[list[Page]
     with django_db_blocker.unblock(), transaction.atomic():
         seed(ROWS)
         get_user_model().objects.create_superuser("ann")
+        for_its_time = BlockedExecution.objects.filter(pk=Examples().parked.pk)
+        for_its_time.update(due_at=now() + timedelta(hours=1))  # only such a one can run earlier
         yield list(every_pattern())
         transaction.set_rollback(True)
     with django_db_blocker.unblock():
         analyze()  # estimates outlive what is rolled back
 
 
+@pytest.fixture(scope="module")
+def forms(seeded: list[Page]) -> dict[Page, dict[str, str]]:
+    """Return each decision with the form that its confirmation page gives a superuser."""
+    ann = Client()
+    ann.force_login(get_user_model().objects.get(username="ann"))
+    return {page: confirmation(ann, page) for page in decisions(seeded)}
+
+
 @pytest.fixture
-def every(seeded: list[Page], db: None) -> Iterator[list[Page]]:
-    """Yield the pages. That something is refused is no news."""
-    log = logging.getLogger("django.request")
-    level = log.level
-    log.setLevel(logging.CRITICAL)
-    yield seeded
-    log.setLevel(level)
+def every(seeded: list[Page], db: None, short_lists: None, unlogged_refusals: None) -> list[Page]:
+    """Return the pages."""
+    return seeded
 
 
 # --- the matrix ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("who", Who)
-def test_every_page_answers_each_method_as_its_rule_says_and_changes_nothing(who: Who, every: list[Page]) -> None:
+# These two get most pages rendered, which is slow. `test_permissions.py` checks them in the default tier.
+@pytest.mark.parametrize(
+    "who", [pytest.param(who, marks=pytest.mark.extended) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
+)
+@BY_METHODS
+def test_every_page_answers_each_method_as_its_rule_says_and_changes_nothing(
+    who: Who, methods: tuple[str, ...], every: list[Page]
+) -> None:
     person, before, wrong = Person(who), contents(), []
     outside = who in {Who.ANONYMOUS, Who.CUSTOMER}
     for page in every:
         person.may(page)
-        for method in METHODS:
+        for method in methods:
             response = getattr(person.client, method)(page.address)
             if response.status_code != expected(page, who, method):
                 wrong.append((page.name, page.address, method, response.status_code, expected(page, who, method)))
@@ -255,36 +270,44 @@ def test_every_page_answers_each_method_as_its_rule_says_and_changes_nothing(who
     assert contents() == before
 
 
-@pytest.mark.parametrize("who", Who)
-def test_a_confirmed_decision_is_carried_out_only_for_those_who_may(who: Who, every: list[Page]) -> None:
-    ann, person, wrong = Client(), Person(who), []
-    ann.force_login(get_user_model().objects.get(username="ann"))
-    for page in decisions(every):
-        form = confirmation(ann, page)
+@pytest.mark.usefixtures("every")
+@pytest.mark.parametrize("who", [who for who in Who if who is not Who.SUPERUSER])
+def test_a_confirmed_decision_is_refused_to_those_who_may_not(who: Who, forms: dict[Page, dict[str, str]]) -> None:
+    person, before, wrong = Person(who), contents(), []
+    for page, form in forms.items():
         person.may(page)
+        status = person.client.post(page.address, form).status_code
+        if status != (302 if who in {Who.ANONYMOUS, Who.CUSTOMER} else 403):
+            wrong.append((page.name, page.address, status))
+    assert wrong == [], "\n".join(map(str, wrong))
+    assert contents() == before
+
+
+@pytest.mark.usefixtures("every")
+def test_a_confirmed_decision_is_carried_out_for_a_superuser(forms: dict[Page, dict[str, str]]) -> None:
+    person, before, wrong = Person(Who.SUPERUSER), contents(), []
+    for page, form in forms.items():
         with transaction.atomic():
-            before = contents()
-            status = person.client.post(page.address, form).status_code
-            may = who is Who.SUPERUSER
-            if (status, contents() != before) != (expected_of_confirmed(who), may):
-                wrong.append((page.name, page.address, status, expected_of_confirmed(who)))
+            if person.client.post(page.address, form).status_code != 302 or contents() == before:
+                wrong.append((page.name, page.address))
             transaction.set_rollback(True)
     assert wrong == [], "\n".join(map(str, wrong))
+    assert contents() == before
 
 
 def test_a_decision_takes_both_permissions_and_no_more(every: list[Page]) -> None:
-    person, wrong = Person(Who.STAFF), []
+    person, before, wrong = Person(Who.STAFF), contents(), []
     for page in decisions(every):
         both = Permission.objects.filter(content_type__app_label="pgbus", codename__in=(page.view, page.decides))
         assert len(both) == 2, page
         person.user.user_permissions.set(both)
         with transaction.atomic():
-            before = contents()
             form = confirmation(person.client, page)
             if person.client.post(page.address, form).status_code != 302 or contents() == before:
                 wrong.append((page.name, page.address))
             transaction.set_rollback(True)
     assert wrong == [], "\n".join(map(str, wrong))
+    assert contents() == before
 
 
 def test_without_its_token_no_post_reaches_a_page(every: list[Page]) -> None:
@@ -297,12 +320,13 @@ def test_without_its_token_no_post_reaches_a_page(every: list[Page]) -> None:
     assert contents() == before
 
 
-def test_a_parameter_of_the_address_confirms_nothing(every: list[Page]) -> None:
+@BY_METHODS
+def test_a_parameter_of_the_address_confirms_nothing(methods: tuple[str, ...], every: list[Page]) -> None:
     person, about = Person(Who.SUPERUSER), decisions(every)
     before = contents()
     for page in about:
         address = f"{page.address}{'&' if '?' in page.address else '?'}post=yes&up_to=999999&drops=yes"
-        for method in METHODS:
+        for method in methods:
             getattr(person.client, method)(address)
     assert contents() == before
 
@@ -333,8 +357,6 @@ def decisions(every: list[Page]) -> list[Page]:
     found = [page for page in every if page.kind is Kind.DECISION]
     assert len(found) == len(DECISIONS)
     running = Message.objects.filter(leased_until__isnull=False).earliest("pk").pk
-    for_its_time = BlockedExecution.objects.filter(pk=Examples().parked.pk)
-    for_its_time.update(due_at=now() + timedelta(hours=1))  # only such a one can run earlier
     to = {
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",
@@ -347,11 +369,6 @@ def confirmation(client: Client, page: Page) -> dict[str, str]:
     form = Hidden.of(client.get(page.address).content.decode())
     assert form.get("post") == "yes", page
     return form
-
-
-def expected_of_confirmed(who: Who) -> int:
-    """Return the status of a confirmation that is sent."""
-    return 302 if who in {Who.ANONYMOUS, Who.CUSTOMER, Who.SUPERUSER} else 403
 
 
 class Hidden(HTMLParser):

@@ -1,8 +1,14 @@
-"""Who may open and do what: every URL of every page, every method, every permission by itself."""
+"""
+Who may open and do what: every URL of every page, every method, every permission by itself.
+
+Each test loops over the URLs and lists all offenders, so that the rows are created once. Anonymous users, non-staff
+users and staff without any permission are covered by `test_permission_matrix.py`.
+"""
 
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from typing import Any
 from urllib.parse import quote
 
@@ -38,7 +44,7 @@ from django_pgbus.models import (
 from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, VIEWS
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.usefixtures("unlogged_refusals")]
 
 TABLES = [
     Message,
@@ -114,11 +120,11 @@ def needed(model: str, view: str) -> set[str]:
     return {VIEWS[model], *({DECISIONS[model, view]} if (model, view) in DECISIONS else ())}
 
 
-def too_little(model: str, view: str) -> list[list[str]]:
-    """Return everything but one of what is needed, and nothing at all."""
+def too_little(model: str, view: str) -> list[frozenset[str]]:
+    """Return, for each permission that the view needs, all the other permissions."""
     if (model, view) == LOCKS:
-        return [[], [one for one in ALL if one not in {"view_semaphore", "view_uniquenesskey"}]]
-    return [[], *([other for other in ALL if other != one] for one in needed(model, view))]
+        return [frozenset(ALL) - {"view_semaphore", "view_uniquenesskey"}]
+    return [frozenset(ALL) - {one} for one in sorted(needed(model, view))]
 
 
 def dump() -> str:
@@ -133,38 +139,37 @@ def test_every_decision_has_a_url_of_its_own() -> None:
     assert pages == {"changelist", "add", "change", "delete", "history", "entry", *(page for _, page in DECISIONS)}
 
 
-@pytest.mark.parametrize("id", ["a\x00b", "9" * 30, "x"])
-@pytest.mark.parametrize(("model", "view"), urls())
-def test_an_id_that_cannot_be_is_that_of_no_row(
-    model: str, view: str, id: str, places: Places, admin_client: Client
-) -> None:
-    path = address(model, view, places).partition("?")[0]
-    for key in (*(row.pk for row in vars(places).values()), "default"):
-        path = path.replace(f"/{key}/", f"/{quote(id)}/")
-    for method in ("get", "post"):
-        assert getattr(admin_client, method)(path).status_code < 500, method
+def test_an_id_that_cannot_be_is_that_of_no_row(places: Places, admin_client: Client) -> None:
+    paths = set()
+    for id in ("a\x00b", "9" * 30, "x"):
+        for model, view in urls():
+            path = address(model, view, places).partition("?")[0]
+            for key in (*(row.pk for row in vars(places).values()), "default"):
+                path = path.replace(f"/{key}/", f"/{quote(id)}/")
+            paths.add(path)
+    admin_client.raise_request_exception = False
+    failed = []
+    for path in sorted(paths):
+        for method in ("get", "post"):
+            if getattr(admin_client, method)(path).status_code >= 500:
+                failed.append((method, path))
+            admin_client.cookies.pop("messages", None)  # unread messages would pile up
+    assert failed == []
 
 
-@pytest.mark.parametrize(("model", "view"), urls())
-def test_nobody_gets_in_without_being_staff(model: str, view: str, places: Places, login: Login) -> None:
-    before, path = dump(), address(model, view, places)
-    for client in (Client(), login(*ALL, is_staff=False)):
-        for method in METHODS:
-            response = getattr(client, method)(path)
-            assert response.status_code == 302, method
-            assert "/login/" in response["Location"]
-    assert dump() == before
-
-
-@pytest.mark.parametrize(("model", "view"), urls())
-def test_staff_without_the_permissions_of_a_page_is_refused(
-    model: str, view: str, places: Places, login: Login
-) -> None:
-    before, path = dump(), address(model, view, places)
-    for number, codenames in enumerate(too_little(model, view)):
+def test_staff_without_the_permissions_of_a_page_is_refused(places: Places, login: Login) -> None:
+    forbidden = defaultdict(list)
+    for model, view in urls():
+        for codenames in too_little(model, view):
+            forbidden[codenames].append(address(model, view, places))
+    before, let_in = dump(), []
+    for number, (codenames, paths) in enumerate(forbidden.items()):
         client = login(*codenames, username=f"member{number}")
-        for method in METHODS:
-            assert getattr(client, method)(path).status_code == 403, (method, codenames)
+        for path in paths:
+            for method in METHODS:
+                if (status := getattr(client, method)(path).status_code) != 403:
+                    let_in.append(f"{method} {path} without {sorted(set(ALL) - codenames)}: {status}")
+    assert let_in == [], "\n".join(let_in)
     assert dump() == before
 
 
@@ -182,27 +187,35 @@ def test_without_its_permission_a_confirmed_decision_is_refused(places: Places, 
     assert not let_in
 
 
-@pytest.mark.parametrize(("model", "view"), [pair for pair in urls() if needed(*pair) != {NOBODY}])
-def test_whoever_has_just_the_permissions_of_a_page_may_open_it(
-    model: str, view: str, places: Places, login: Login
-) -> None:
-    client = login(*needed(model, view))
-    if (model, view) == ("queuestate", "history"):
-        QueueState.objects.create(queue="default")
-    response = client.get(address(model, view, places))
-    assert response.status_code == (302 if (model, view) == ("queuestate", "change") else 200)
+def test_whoever_has_just_the_permissions_of_a_page_may_open_it(places: Places, login: Login) -> None:
+    allowed = defaultdict(list)
+    for model, view in urls():
+        if needed(model, view) != {NOBODY}:
+            allowed[frozenset(needed(model, view))].append((model, view))
+    wrong = []
+    for number, (codenames, views) in enumerate(allowed.items()):
+        client = login(*codenames, username=f"member{number}")
+        for model, view in views:
+            if (model, view) == ("queuestate", "history"):
+                QueueState.objects.create(queue="default")
+            status = client.get(address(model, view, places)).status_code
+            if status != (302 if (model, view) == ("queuestate", "change") else 200):
+                wrong.append((model, view, status))
+            if (model, view) == ("queuestate", "history"):
+                QueueState.objects.all().delete()
+    assert wrong == []
 
 
-@pytest.mark.parametrize(("model", "view"), urls())
-def test_only_a_post_to_a_decision_changes_anything(
-    model: str, view: str, places: Places, admin_client: Client
-) -> None:
+@pytest.mark.parametrize(
+    "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.extended) for one in METHODS]
+)
+def test_only_a_post_to_a_decision_changes_anything(method: str, places: Places, admin_client: Client) -> None:
     QueueState.objects.create(queue="default")
-    before, path = dump(), address(model, view, places)
-    for method in METHODS:
+    before = dump()
+    for model, view in urls():
         if (model, view) in DECISIONS and method == "post":
             continue
-        getattr(admin_client, method)(path)
+        path = address(model, view, places)
         more = "&" if "?" in path else "?"
         getattr(admin_client, method)(
             f"{path}{more}post=yes&action=discard&_selected_action={places.ready.pk}&up_to=99&after=0&drops=yes"
@@ -210,12 +223,12 @@ def test_only_a_post_to_a_decision_changes_anything(
     assert dump() == before
 
 
-@pytest.mark.parametrize(("model", "view"), DECISIONS)
-def test_a_decision_without_its_token_is_refused(model: str, view: str, places: Places, admin_user: Any) -> None:
+def test_a_decision_without_its_token_is_refused(places: Places, admin_user: Any) -> None:
     before = dump()
     client = Client(enforce_csrf_checks=True)
     client.force_login(admin_user)
-    assert client.post(address(model, view, places), {"post": "yes"}).status_code == 403
+    statuses = {pair: client.post(address(*pair, places), {"post": "yes"}).status_code for pair in DECISIONS}
+    assert statuses == dict.fromkeys(DECISIONS, 403)
     assert dump() == before
 
 
