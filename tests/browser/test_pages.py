@@ -35,7 +35,7 @@ PAGES = {  # by the fixture that creates their data
 # test_every_page.py runs axe on one state of each page. These states have markup that it does not see.
 OWN_MARKUP = {
     "jobs-none", "jobs-ready", "dead-letter-gone", "batch-failed", "event", "copy-dead", "rewind-refused",
-    "confirm-rewind", "locks-found", "overview",
+    "confirm-rewind", "locks-found", "overview", "overview-empty",
 }  # fmt: skip
 # No table of these pages scrolls sideways in a window 1280 pixels wide.
 FITTING = {"jobs", "jobs-found", "batches", "events", "streams", "stream", "locks", "overview", "insights"}
@@ -57,8 +57,11 @@ def addresses(request: pytest.FixtureRequest) -> dict[str, str]:
 
 
 def test_layout(addresses: dict[str, str], opened: Any, complaints: list[str]) -> None:
+    """Check the main states. test_accessibility checks the layout of the others."""
     found = []
     for name, address in addresses.items():
+        if name not in OWN_MARKUP | FITTING:
+            continue
         page = opened(address)
         keep(page, f"{name}-light")
         scrolling = scrolling_tables(page) if name in FITTING else []
