@@ -1,41 +1,64 @@
-"""What makes eight thousand tests bearable; no test depends on it."""
+"""Make the clean-up around tests that commit cheaper. Django's own takes longer than most of these tests."""
 
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator
-from typing import Any
+from unittest import mock
 
 import pytest
-from django.db.backends.postgresql.operations import DatabaseOperations
+from django.apps import apps
+from django.core.management.color import no_style
+from django.db import connections
+from django.db.models.signals import post_migrate
+from django.test import TransactionTestCase, testcases
 
-# A table without a page and without statistics is as TRUNCATE would leave it. A partitioned one has no pages of its own.
-USED = """
+from django_pgbus.streams import stream
+
+# A table without pages and statistics is already as TRUNCATE would leave it. A partitioned table has no pages of its own.
+USED_TABLES = """
     SELECT relname
     FROM pg_class
     WHERE relname = ANY (%s::name[])
       AND pg_table_is_visible(oid)
       AND (relkind = 'p' OR reltuples >= 0 OR pg_relation_size(oid) > 0)
 """
+KEPT_TABLES = {"auth_permission", "django_content_type"}  # Tests only read them, and Django would fill them again.
 
 
-def pytest_collection_finish() -> None:
-    """Let the collector of garbage pass over the tests themselves, which stay to the end."""
+def pytest_collection_finish():
+    """Exclude the collected tests from garbage collection: they live until the end anyway."""
     gc.freeze()
 
 
+def reset_pgbus(*, db, **kwargs):
+    """
+    Let pgbus react as it does to `flush`, but without creating the tables of every stream that some test module declares.
+
+    A test that uses a stream creates it, or its first append does.
+    """
+    config = apps.get_app_config("pgbus")
+    ours = [receiver for receiver in post_migrate._live_receivers(config)[0] if "django_pgbus" in receiver.__module__]
+    with mock.patch.dict(stream.streams, clear=True):
+        for receiver in ours:
+            receiver(using=db)
+
+
+def truncate_used_tables(test):
+    for alias in test._databases_names(include_mirrors=False):
+        connection = connections[alias]
+        tables = set(connection.introspection.django_table_names(only_existing=True, include_views=False)) - KEPT_TABLES
+        with connection.cursor() as cursor:
+            cursor.execute(USED_TABLES, [list(tables)])
+            used = [name for (name,) in cursor.fetchall()]
+        connection.ops.execute_sql_flush(connection.ops.sql_flush(no_style(), used, allow_cascade=True))
+        if test.available_apps is None:  # Otherwise Django sends post_migrate before the next such test instead.
+            reset_pgbus(db=alias)
+
+
 @pytest.fixture(scope="session", autouse=True)
-def _only_used_tables_are_emptied() -> Iterator[None]:
-    """Spare a test that commits the new files of a hundred tables and indexes: they took longer than most tests."""
-    whole = DatabaseOperations.sql_flush
-
-    def sql_flush(self: Any, style: Any, tables: list[str], **options: bool) -> list[str]:
-        if options.get("reset_sequences"):  # the command, as a person calls it
-            return whole(self, style, tables, **options)
-        with self.connection.cursor() as cursor:
-            cursor.execute(USED, [list(tables)])
-            return whole(self, style, [name for (name,) in cursor.fetchall()], allow_cascade=True)
-
-    with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(DatabaseOperations, "sql_flush", sql_flush)
+def _cheap_flush():
+    with (
+        mock.patch.object(TransactionTestCase, "_fixture_teardown", truncate_used_tables),
+        mock.patch.object(testcases, "emit_post_migrate_signal", reset_pgbus),
+    ):
         yield

@@ -2,26 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import pytest
 from django.db import connection
-
-from django_pgbus.worker.models import Worker
-from tests.sessions import execute
-from tests.streams.following import nothing_declared
-from tests.worker.doctors import complaints, worker_row
-
-
-@pytest.fixture
-def healthy(transactional_db: None) -> Iterator[None]:
-    """A database about which there is nothing to complain: what other tests have left is swept away."""
-    execute("VACUUM")
-    Worker.objects.all().delete()
-    worker_row()
-    with nothing_declared():
-        assert complaints() == []
-        yield
 
 
 @pytest.fixture
