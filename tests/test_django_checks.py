@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
 from django.apps import apps
 from django.contrib.postgres.fields import ArrayField
 from django.core import checks
+from django.core.management import call_command
 from django.db import models
 
 from django_pgbus.insights.models import Counts
@@ -14,6 +16,11 @@ def test_models_pass_without_further_apps() -> None:
     assert not apps.is_installed("django.contrib.postgres")
     found = checks.run_checks(app_configs=[apps.get_app_config("pgbus")])
     assert [message for message in found if message.level >= checks.ERROR] == []
+
+
+@pytest.mark.django_db(databases="__all__")
+def test_no_migration_is_missing() -> None:
+    call_command("makemigrations", "--check", "--dry-run")  # Raises SystemExit if one is.
 
 
 def test_an_array_is_still_checked() -> None:

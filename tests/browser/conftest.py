@@ -122,9 +122,9 @@ def opened(page: Any, live_server: Any, gate: Gate, admin_client: Any, complaint
     cookie = admin_client.cookies["sessionid"].value
     page.context.add_cookies([{"name": "sessionid", "value": cookie, "url": live_server.url}])
 
-    def go(path: str, scheme: str = "light") -> Any:
+    def go(path: str, scheme: str = "light", *, status: int = 200) -> Any:
         page.emulate_media(color_scheme=scheme)
-        assert page.goto(live_server.url + path).status < 500
+        assert page.goto(live_server.url + path).status == status
         return page
 
     with gate.opened():

@@ -222,7 +222,7 @@ class Quiet(WSGIRequestHandler):
 def test_beside_django_unfold() -> None:
     """In a process of its own: unfold takes over the admin when its app is loaded."""
     command = [sys.executable, "-m", "pytest", __file__, "-q", "-p", "no:cacheprovider", "-k", "with_unfold"]
-    command += ["-m", "slow"]
+    command += ["--all", "-m", "slow"]
     suffix = f"{os.environ.get('PGBUS_TEST_SUFFIX', '')}_unfold"
     env = {**os.environ, WITH_UNFOLD: "1", "PGBUS_TEST_SUFFIX": suffix}
     for name in [name for name in env if name.startswith("PYTEST_")]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import tempfile
 from collections.abc import Iterator
@@ -86,7 +87,7 @@ from django_pgbus.testing import (
 GOOD = {"order_id": "17", "customer_id": "3", "placed_on": "1997-01-18", "quantity": "2", "amount": "29.73"}
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 SAMPLE = Path(rows.__file__).resolve().parents[1] / "orders_sample.csv"
-REAL = SAMPLE.parents[2] / "shared" / "data" / "orders.csv"
+REAL = Path(os.environ.get("PGBUS_TEST_ORDERS") or SAMPLE.parents[2] / "shared" / "data" / "orders.csv")
 
 
 @contextmanager

@@ -13,14 +13,13 @@ from tools.pooler.run import ROOT
 
 pytestmark = [
     pytest.mark.processes,
-    pytest.mark.slow,
     pytest.mark.timeout(600),
     pytest.mark.skipif(not is_installed(), reason="there is no PgBouncer here: apt-get install pgbouncer"),
     pytest.mark.skipif("PGBUS_TEST_DIRECT_URL" in os.environ, reason="a run through the pooler runs this not again"),
 ]
 
 
-@pytest.mark.parametrize("listen", ["direct", "none"])
+@pytest.mark.parametrize("listen", [pytest.param("direct", marks=pytest.mark.slow), "none"])
 def test_the_core_works_through_a_transaction_pooler(listen):
     command = [sys.executable, "tools/pooler/run.py", "--listen", listen, "--short", "-q", "--tb=short"]
     environment = {name: text for name, text in os.environ.items() if not name.startswith(("PYTEST_", "DATABASE_URL"))}

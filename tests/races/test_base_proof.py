@@ -8,6 +8,7 @@ moves only by proof: no transaction is open that is older than a transaction id 
 from __future__ import annotations
 
 import itertools
+import os
 from unittest import mock
 
 import pytest
@@ -194,8 +195,11 @@ def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
         looks(line)
         return passed and id not in [delivery.id for delivery in claim(line)]
 
-    if not any(loses_it() for _ in range(30)):
-        pytest.skip("somebody else on this server ends transactions all the time")
+    # Any other transaction that ends meanwhile, such as autovacuum's, hides the loss.
+    lost = any(loses_it() for _ in range(30))
+    if not lost and os.environ.get("DATABASE_URL"):
+        pytest.skip("other clients of this server keep ending transactions")
+    assert lost
 
 
 def test_a_place_taken_before_the_transaction_id_would_be_lost(line):

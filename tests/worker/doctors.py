@@ -17,6 +17,7 @@ from django_pgbus.worker.models import Worker
 from tests.jobs import noop
 from tests.sessions import execute
 from tests.streams.following import nothing_declared
+from tests.tiers import by_depth
 
 # The server of the tests need not survive a crash; what is said of that is tested by name.
 OF_THE_TESTS = {"fsync", "full_page_writes", "synchronous_commit"}
@@ -43,12 +44,14 @@ def message(**fields: Any) -> Message:
 
 @pytest.fixture
 def healthy(transactional_db: None) -> Iterator[None]:
-    """A database with one worker and nothing to complain about. The tests that expect no complaint verify it."""
+    """A database with one worker and nothing to complain about."""
     for (table,) in execute("SELECT relid::regclass FROM pg_stat_user_tables WHERE n_dead_tup > 0"):
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()
     worker_row()
     with nothing_declared():
+        if by_depth(quick=False, full=True):  # A full examination takes longer than most of these tests.
+            assert complaints() == []
         yield
 
 
