@@ -587,7 +587,7 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
     harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_as_many_questions_for_thousands_of_rows_as_for_ten(admin_client: Client) -> None:
     asked = []
     for number in (10, 3000):

@@ -156,7 +156,7 @@ def test_on_every_page(client: Client) -> None:
     assert_escaped(client, [page for page in of_admin() if not is_list_variant(page)])
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_lists")
 def test_on_every_variant_of_a_list(client: Client) -> None:
     assert_escaped(client, [page for page in of_admin() if is_list_variant(page)])
@@ -175,7 +175,7 @@ def assert_escaped(client: Client, visited: list[Page]) -> None:
     assert silent == []
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_lists")
 def test_in_what_is_asked_for(client: Client) -> None:
     """What stands in an address comes from outside, too."""

@@ -36,7 +36,7 @@ ROWS: Final = 200
 LOGIN: Final = "/admin/login/?next="
 BY_METHODS: Final = pytest.mark.parametrize(
     "methods",
-    [("get", "post"), pytest.param(("head", "options", "put", "patch", "delete"), marks=pytest.mark.extended)],
+    [("get", "post"), pytest.param(("head", "options", "put", "patch", "delete"), marks=pytest.mark.slow)],
     ids="-".join,
 )
 READING: Final = ("get", "head")
@@ -250,7 +250,7 @@ def every(seeded: list[Page], db: None, short_lists: None, unlogged_refusals: No
 
 # These two get most pages rendered, which is slow. `test_permissions.py` checks them in the default tier.
 @pytest.mark.parametrize(
-    "who", [pytest.param(who, marks=pytest.mark.extended) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
+    "who", [pytest.param(who, marks=pytest.mark.slow) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
 )
 @BY_METHODS
 def test_every_page_answers_each_method_as_its_rule_says_and_changes_nothing(

@@ -207,7 +207,7 @@ def test_whoever_has_just_the_permissions_of_a_page_may_open_it(places: Places, 
 
 
 @pytest.mark.parametrize(
-    "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.extended) for one in METHODS]
+    "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.slow) for one in METHODS]
 )
 def test_only_a_post_to_a_decision_changes_anything(method: str, places: Places, admin_client: Client) -> None:
     QueueState.objects.create(queue="default")

@@ -27,7 +27,7 @@ def visited(rows: int) -> dict[str, Visit]:
     return found
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.django_db
 def test_every_page_answers_and_asks_as_often_over_many_rows() -> None:
@@ -40,7 +40,7 @@ def test_every_page_answers_and_asks_as_often_over_many_rows() -> None:
     assert over == {}
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.django_db
 def test_a_page_that_nobody_measures_is_missed(monkeypatch: pytest.MonkeyPatch, settings: object) -> None:
     seed(FEW)

@@ -748,7 +748,7 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
     harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_as_many_questions_for_thousands_of_rows_as_for_ten(admin_client: Client) -> None:
     stream = a_stream(entries=10, partition_size=1000, retention=timedelta(days=1))
     group = a_group(stream, claimed=5)

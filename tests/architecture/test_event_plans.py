@@ -21,7 +21,7 @@ from tests.architecture.plans import explained, explained_prepared
 from tests.line import COMMITTED, long_up  # noqa: F401
 from tests.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 TABLES = (
     "pgbus_subscriptions",

@@ -15,7 +15,7 @@ from tests.architecture.plans import explained_prepared
 from tests.line import COMMITTED, long_up  # noqa: F401
 from tests.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 LEVELS = "ARRAY['default', 'mail'], ARRAY[0, 5]::smallint[], ARRAY[false, false]"
 ARGUMENTS = {

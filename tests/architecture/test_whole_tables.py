@@ -22,7 +22,7 @@ from tests.architecture.statements import all_statements
 from tests.line import COMMITTED, long_up  # noqa: F401
 from tests.sessions import execute, sessions
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 FILL = {
     "pgbus_messages": "(id, queue, task, payload, event_id, topic) "

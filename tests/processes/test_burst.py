@@ -33,6 +33,7 @@ def read_and_deleted():
     return counts
 
 
+@pytest.mark.slow
 def test_a_burst_into_a_line_that_was_vacuumed_empty_is_not_read_again_for_each_batch(runworker):
     jobs = 10_000
     execute("ALTER TABLE pgbus_messages SET (autovacuum_enabled = false)")
@@ -50,6 +51,7 @@ def test_a_burst_into_a_line_that_was_vacuumed_empty_is_not_read_again_for_each_
     assert (read_and_deleted()[0] - read) / jobs < 10
 
 
+@pytest.mark.slow
 def test_a_burst_with_nothing_to_do_leaves_with_0(runworker):
     assert runworker("--burst").wait() == 0
 

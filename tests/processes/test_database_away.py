@@ -65,6 +65,7 @@ def test_an_outage_is_said_once_survived_and_over_two_seconds_after_the_database
     assert worker.stop() == 0
 
 
+@pytest.mark.slow
 def test_an_idle_worker_takes_the_next_job_within_two_seconds_of_the_databases_return(server, runworker_there):
     worker = runworker_there("--processes=2", "--threads=2")
     children = worker.ready(2)
@@ -85,6 +86,7 @@ def test_an_idle_worker_takes_the_next_job_within_two_seconds_of_the_databases_r
     assert worker.stop() == 0
 
 
+@pytest.mark.slow
 def test_while_the_database_is_away_a_worker_obeys(server, runworker_there):
     worker = runworker_there("--threads=2", "--grace=1", pgbus={"VISIBILITY_TIMEOUT": 6})
     worker.ready()

@@ -85,38 +85,47 @@ def table(printed: str) -> dict[str, str]:
     return {label.strip(): value for label, value in lines}
 
 
+def assert_adds_up(printed: str) -> None:
+    closing = table(printed)
+    assert closing["orders written"] == "400"
+    assert closing["rows that became dead letters"] == "7"
+    assert closing["rows lost"] == "0"
+    assert closing["refused as duplicates"] == "2"
+    assert closing["of these refused"] == "409"
+    assert closing["most charges of a customer at once"] == "1"
+    assert 1 <= int(closing["most gateway calls at once"]) <= 4
+    assert closing["worker processes killed"] == "1"
+    assert int(closing["reports mailed"]) >= 1
+    assert closing["events published"] == "798"
+    assert closing["published once more"] == closing["skipped as duplicates"] == "20"
+    assert (closing["copies for handlers"], closing["lost"]) == ("2,078", "0")
+    assert closing["taken from stock"] == closing["quantity of these days"] == closing["quantity"]
+    assert closing["amount of these days"] == closing["amount"]
+    assert closing["entries of the audit"] == "798"
+    assert closing["entries of the ledger"] == closing["handled by totals"] == closing["handled by recount"] == "400"
+    assert closing["amount of totals"] == closing["amount of recount"] == closing["amount"]
+    assert "A second group begins to read the ledger" in printed
+    assert closing["customers welcomed"] == "109"
+    assert closing["events of which one handler failed"] == "2"
+    assert "RefusedError: 550 customer-50@example.com: no such mailbox" in printed
+    assert "its report is mailed" in printed
+    assert "Everything adds up." in printed
+    assert "/admin/" in printed
+
+
 @pytest.mark.timeout(600)
-def test_the_demonstration_adds_up_twice_in_a_row(tmp_path: Path) -> None:
-    for printed in (demo(tmp_path, seconds=290), watched(tmp_path)):
-        closing = table(printed)
-        assert closing["orders written"] == "400"
-        assert closing["rows that became dead letters"] == "7"
-        assert closing["rows lost"] == "0"
-        assert closing["refused as duplicates"] == "2"
-        assert closing["of these refused"] == "409"
-        assert closing["most charges of a customer at once"] == "1"
-        assert 1 <= int(closing["most gateway calls at once"]) <= 4
-        assert closing["worker processes killed"] == "1"
-        assert int(closing["reports mailed"]) >= 1
-        assert closing["events published"] == "798"
-        assert closing["published once more"] == closing["skipped as duplicates"] == "20"
-        assert (closing["copies for handlers"], closing["lost"]) == ("2,078", "0")
-        assert closing["taken from stock"] == closing["quantity of these days"] == closing["quantity"]
-        assert closing["amount of these days"] == closing["amount"]
-        assert closing["entries of the audit"] == "798"
-        assert (
-            closing["entries of the ledger"] == closing["handled by totals"] == closing["handled by recount"] == "400"
-        )
-        assert closing["amount of totals"] == closing["amount of recount"] == closing["amount"]
-        assert "A second group begins to read the ledger" in printed
-        assert closing["customers welcomed"] == "109"
-        assert closing["events of which one handler failed"] == "2"
-        assert "RefusedError: 550 customer-50@example.com: no such mailbox" in printed
-        assert "its report is mailed" in printed
-        assert "Everything adds up." in printed
-        assert "/admin/" in printed
+def test_the_demo_adds_up(tmp_path: Path) -> None:
+    assert_adds_up(demo(tmp_path, seconds=590))
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_the_demo_adds_up_again_in_the_same_folder_while_serving_the_admin(tmp_path: Path) -> None:
+    assert_adds_up(demo(tmp_path, seconds=440))
+    assert_adds_up(watched(tmp_path))
+
+
+@pytest.mark.slow
 def test_a_port_that_is_taken_is_said_before_the_shop_is_emptied(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         printed = demo(tmp_path, "--serve", "--address", f"127.0.0.1:{taken.getsockname()[1]}", seconds=60, code=1)

@@ -71,6 +71,7 @@ def test_a_level_nobody_announced_is_found_by_the_dispatcher(runworker):
     assert worker.stop() == 0
 
 
+@pytest.mark.slow
 def test_delayed_jobs_start_when_they_are_due(runworker):
     worker = runworker("--threads=4")
     worker.ready()
@@ -86,6 +87,7 @@ def test_delayed_jobs_start_when_they_are_due(runworker):
     assert worker.stop() == 0
 
 
+@pytest.mark.slow
 def test_a_paused_queue_rests_within_a_second_and_goes_on_when_resumed(runworker):
     worker = runworker("--processes=2", "--threads=2")
     worker.ready(2)
@@ -115,6 +117,7 @@ def test_a_paused_queue_rests_within_a_second_and_goes_on_when_resumed(runworker
     assert runs("busy") == 800
 
 
+@pytest.mark.slow
 def test_what_waits_behind_long_jobs_is_not_claimed_over_and_over(runworker):
     worker = runworker("--threads=4")
     worker.ready()
@@ -135,6 +138,7 @@ def test_what_waits_behind_long_jobs_is_not_claimed_over_and_over(runworker):
 
 
 @pytest.mark.needs_session("it counts what a worker asks that listens", listen="none")
+@pytest.mark.slow
 def test_an_idle_worker_asks_little_and_writes_one_row_per_beat(runworker):
     def numbers() -> dict[str, int]:
         written = execute("SELECT relname, n_tup_ins + n_tup_upd + n_tup_del FROM pg_stat_user_tables")

@@ -53,6 +53,7 @@ def test_a_job_that_does_not_stop_is_ended_with_its_process_and_the_others_go_ba
     assert (row(neighbour.id)["attempts"], row(neighbour.id)["errors"]) == (0, None)
 
 
+@pytest.mark.slow
 def test_a_retry_after_the_hard_limit_waits_as_after_any_failure(runworker):
     worker = runworker("--threads=1", hard_margin=0.5, pgbus={"BACKOFF_BASE": 0.1})
     worker.ready()

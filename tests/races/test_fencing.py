@@ -64,7 +64,9 @@ def handed_back_by_its_supervisor(delivery):
     assert claim_one().delivery > delivery.delivery
 
 
-@pytest.mark.parametrize("guarded", [True, False], ids=["holds", "fails without its guard"])
+@pytest.mark.parametrize(
+    "guarded", [True, pytest.param(False, marks=pytest.mark.mutation)], ids=["holds", "fails without its guard"]
+)
 @pytest.mark.parametrize("supersede", [released, taken_over, handed_back_by_its_supervisor])
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_a_superseded_delivery_changes_nothing(ending, supersede, guarded, monkeypatch):

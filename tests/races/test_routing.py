@@ -70,7 +70,7 @@ def test_the_older_one_commits_first(commits, fresh):
             stream, id = two_producers(older, newer, route_to="mail")
             router = Router(stream.name)
             router.rounds(1)
-            shows = undisturbed(id)
+            shows = undisturbed(id, own=3)
             for _ in range(3):
                 (Router(stream.name) if fresh else router).rounds(1)
             early = sent()[len(everything) :], cursor(stream.name)[:2], remembered()

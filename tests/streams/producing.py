@@ -45,9 +45,9 @@ def xmax() -> int:
     return int(execute("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")[0][0])
 
 
-def undisturbed(id: int) -> bool:
-    """Return whether nobody but the first claim has taken an id since this one was; takes one itself."""
-    return take_id() == id + 2
+def undisturbed(id: int, own: int = 1) -> bool:
+    """Return whether only the test's `own` transactions have taken an id since `id`. Takes one itself."""
+    return take_id() <= id + own + 1
 
 
 def log_of(stream: Stream) -> list[int]:

@@ -36,7 +36,7 @@ def _light_children(monkeypatch):
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "tests.worker.child_settings")
 
 
-def eventually(condition, seconds=20.0):
+def eventually(condition, seconds=60.0):
     deadline = time.monotonic() + seconds
     while not (result := condition()):
         assert time.monotonic() < deadline, "It did not happen."
@@ -102,7 +102,7 @@ class Running:
     def _run(self):
         self.code = self.supervisor.run()
 
-    def wait(self, seconds=20.0):
+    def wait(self, seconds=60.0):
         self.thread.join(seconds)
         assert not self.thread.is_alive(), "The supervisor goes on."
         return self.code

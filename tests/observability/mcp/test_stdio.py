@@ -109,6 +109,7 @@ def test_only_the_protocol_goes_to_stdout_whatever_is_printed(tmp_path: Path) ->
         assert noise in errors
 
 
+@pytest.mark.slow
 def test_what_is_no_question_ends_nothing() -> None:
     lines = [
         "no json",
