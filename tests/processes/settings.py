@@ -12,7 +12,7 @@ _said = json.loads(os.environ.get("PGBUS_TEST_WORKER", "{}"))
 
 # Without the admin and the example shop: importing and checking them is a quarter of a worker's start.
 INSTALLED_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes"]
-MIDDLEWARE, TEMPLATES, ROOT_URLCONF = [], [], None
+ROOT_URLCONF = None
 DATABASES = {**DATABASES, "default": _said["database"]} if "database" in _said else DATABASES  # noqa: F405
 PGBUS = _said.get("pgbus", {})
 if os.environ.get("PGBUS_TEST_LISTEN") == "direct":  # through a pooler, and past it
