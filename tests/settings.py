@@ -112,6 +112,8 @@ INSTALLED_APPS = [
     "django_pgbus",
     "shop",  # the example is tested too
 ]
+# For the workers that tests start. Importing and checking the admin and the shop would be a quarter of their start.
+WORKER_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes"]
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",

@@ -6,12 +6,11 @@ import json
 import os
 
 from tests.settings import *  # noqa: F403
-from tests.settings import INSTALLED_APPS
+from tests.settings import WORKER_APPS
 
 _said = json.loads(os.environ.get("PGBUS_TEST_WORKER", "{}"))
 
-# Without the admin and the example shop: importing and checking them is a quarter of a worker's start.
-INSTALLED_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes"]
+INSTALLED_APPS = WORKER_APPS
 ROOT_URLCONF = None
 DATABASES = {**DATABASES, "default": _said["database"]} if "database" in _said else DATABASES  # noqa: F405
 PGBUS = _said.get("pgbus", {})

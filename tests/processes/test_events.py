@@ -16,12 +16,12 @@ from django_pgbus.events.handlers import Handler, handlers
 from django_pgbus.tasks.policy import Policy
 from tests.processes import tasks
 from tests.processes.harness import count, execute, finished, runs, until, value
-from tests.settings import INSTALLED_APPS
+from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 MODULE = "tests.processes.subscribers.handlers"
-SUBSCRIBERS = {"INSTALLED_APPS": [*INSTALLED_APPS, "tests.processes", "tests.processes.subscribers"]}
+SUBSCRIBERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.subscribers"]}
 LEASE = 2
 
 

@@ -11,13 +11,13 @@ import pytest
 from django_pgbus import Stream
 from django_pgbus.streams import groups, logs
 from tests.processes.harness import alive, database_time, execute, runs, until, value, when
-from tests.settings import INSTALLED_APPS
+from tests.settings import WORKER_APPS
 from tests.streams.following import nothing_declared
 
 pytestmark = pytest.mark.processes
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
 
-FOLLOWERS = {"INSTALLED_APPS": [*INSTALLED_APPS, "tests.processes", "tests.processes.followers"]}
+FOLLOWERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.followers"]}
 LEASE = 2
 
 

@@ -11,7 +11,7 @@ from opentelemetry.trace import format_span_id, format_trace_id
 from django_pgbus.observability import opentelemetry
 from tests.processes import tasks
 from tests.processes.harness import finished
-from tests.settings import INSTALLED_APPS
+from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -27,7 +27,7 @@ def provider():
 
 
 def test_a_worker_goes_on_with_the_trace_and_exports_it_when_it_is_stopped(runworker, provider, tmp_path):
-    apps = [*INSTALLED_APPS, "tests.processes", TRACED]
+    apps = [*WORKER_APPS, TRACED]
     worker = runworker(settings={"INSTALLED_APPS": apps, "SPANS": str(tmp_path)})
     worker.ready()
     with provider.get_tracer("web").start_as_current_span("GET /") as request:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from tests.processes.harness import RunWorker
 from tests.processes.server import Server
-from tests.settings import INSTALLED_APPS
+from tests.settings import WORKER_APPS
 from tools.chaos import clocks
 from tools.chaos.proxy import Proxy
 
@@ -19,7 +19,7 @@ LEASE: Final = 5.0
 PGBUS: Final = {"VISIBILITY_TIMEOUT": LEASE, "BACKOFF_BASE": 0.2, "BACKOFF_CAP": 3.0, "MAX_ATTEMPTS": 200}
 PROCESSES: Final = 2
 OPTIONS: Final = (f"--processes={PROCESSES}", "--threads=4", "--grace=2")
-APPS: Final = [*INSTALLED_APPS, "tests.processes", "tools.storm.followers"]
+APPS: Final = [*WORKER_APPS, "tools.storm.followers"]
 SWEEPS: Final = 5  # seconds between two
 SKEW: Final = 600  # seconds
 PATIENCE: Final = 180.0  # seconds until all work, on a machine that others use

@@ -22,7 +22,7 @@ from django_pgbus.streams import appending
 from django_pgbus.streams.log_statement import log_table
 from tests.processes.harness import RunWorker, alive, execute, until
 from tests.processes.server import Server
-from tests.settings import INSTALLED_APPS
+from tests.settings import WORKER_APPS
 from tools.storm.patience import patiently
 from tools.storm.producers import Producer, model_of
 from tools.storm.stream_books import OPEN, Books, Found
@@ -30,7 +30,7 @@ from tools.storm.stream_tables import CREATE, GROUPS, PARTITION, STREAM
 
 SERVER: Final = {"max_prepared_transactions": "32", "max_connections": "120"}
 PGBUS: Final = {"VISIBILITY_TIMEOUT": 6, "POLL_INTERVAL": 0.5}
-SETTINGS: Final = {"INSTALLED_APPS": [*INSTALLED_APPS, "tests.processes", "tools.storm.followers"]}
+SETTINGS: Final = {"INSTALLED_APPS": [*WORKER_APPS, "tools.storm.followers"]}
 OPTIONS: Final = ("--processes=1", "--threads=2", "--streams=storm", "--queues=@storm_a,@storm_b", "--grace=2")
 WHOLE: Final = 7  # each so manyth kill takes a worker with its supervisor
 BACKLOG: Final = 1500  # entries: producers slow down
