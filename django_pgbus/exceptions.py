@@ -26,6 +26,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from django_pgbus.reprs import short_repr
+
 
 class PgbusError(Exception):
     """Base of the errors of pgbus; never raised itself."""
@@ -131,6 +133,6 @@ class Snooze(Exception):
     def __init__(self, delay: float | timedelta) -> None:
         seconds = delay.total_seconds() if isinstance(delay, timedelta) else delay
         if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < 1e9:
-            raise ValueError(f"Snooze takes a number of seconds from 0 or a timedelta, not {delay!r}.")
+            raise ValueError(f"Snooze takes a number of seconds from 0 or a timedelta, not {short_repr(delay)}.")
         super().__init__(f"Snoozed for {seconds:g} s.")
         self.seconds = float(seconds)

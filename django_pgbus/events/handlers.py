@@ -24,6 +24,7 @@ from django_pgbus.conf import EVENT_QUEUE
 from django_pgbus.events.topics import compiled
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.discovery import autodiscover as autodiscover  # with what else declares itself
 from django_pgbus.tasks.lookup import imported
@@ -193,12 +194,14 @@ def _checked_path(target: Any) -> str:
     is_class = inspect.isclass(target)
     name = getattr(target, "__qualname__", "")
     if not (is_class or inspect.isfunction(target)) or not name:
-        raise InvalidHandler(f"subscribe() takes a function or a class with a method `handle`, not {target!r}.")
+        raise InvalidHandler(
+            f"subscribe() takes a function or a class with a method `handle`, not {short_repr(target)}."
+        )
     path = f"{target.__module__}.{name}"
     if "<" in name:
         raise InvalidHandler(f"Workers cannot import {name}: write the handler at the top level of a module.")
     if target.__module__ == "__main__":
-        raise InvalidHandler(f"Workers cannot import {name!r} from a script: move the handler into a module.")
+        raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
     if is_class and not callable(getattr(target, "handle", None)):
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
     try:
@@ -224,5 +227,5 @@ def _checked_priority(value: object) -> int:
 
 def _checked_flag(name: str, value: object) -> bool:
     if not isinstance(value, bool):
-        raise InvalidHandler(f"{name} is True or False, not {value!r}.")
+        raise InvalidHandler(f"{name} is True or False, not {short_repr(value)}.")
     return value

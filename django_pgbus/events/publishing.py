@@ -23,6 +23,7 @@ from django_pgbus.exceptions import InvalidPayload, InvalidTopic
 from django_pgbus.postgres.arrays import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_priority
@@ -203,7 +204,7 @@ def _headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> s
         raise InvalidPayload(f"headers is a dict, not a {type(headers).__name__}.", path="headers")
     if correlation_id is not None and (not isinstance(correlation_id, str) or not correlation_id):
         raise InvalidPayload(
-            f"correlation_id is a text that is not empty, not {correlation_id!r}.", path="correlation_id"
+            f"correlation_id is a text that is not empty, not {short_repr(correlation_id)}.", path="correlation_id"
         )
     cause = current.get()
     carried = {} if cause is None else {CORRELATION: cause.correlation_id, CAUSE: str(cause.id)}
@@ -218,11 +219,11 @@ def _checked_delay(value: object) -> timedelta | None:
         return None
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < LONGEST:
-        raise ValueError(f"delay is a number of seconds from 0 or a timedelta, not {value!r}.")
+        raise ValueError(f"delay is a number of seconds from 0 or a timedelta, not {short_repr(value)}.")
     return timedelta(seconds=seconds) if seconds else None
 
 
 def _checked_id(value: object) -> UUID:
     if not isinstance(value, UUID):
-        raise TypeError(f"event_id is a uuid.UUID, not {value!r}.")
+        raise TypeError(f"event_id is a uuid.UUID, not {short_repr(value)}.")
     return value

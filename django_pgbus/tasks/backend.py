@@ -11,6 +11,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, outcomes, refusals, results, tracing
 from django_pgbus.tasks.blocks import Block, joined
 from django_pgbus.tasks.checks import check_backend
@@ -217,7 +218,8 @@ def _check_priority(priority: Any) -> None:
     # Django's own check lets "5" and NaN fail with a TypeError or ValueError.
     if not isinstance(priority, (int, float)) or priority != priority:
         raise InvalidTask(
-            f"priority must be a whole number between {TASK_MIN_PRIORITY} and {TASK_MAX_PRIORITY}, not {priority!r}."
+            f"priority must be a whole number between {TASK_MIN_PRIORITY} and {TASK_MAX_PRIORITY}, "
+            f"not {short_repr(priority)}."
         )
 
 

@@ -29,6 +29,7 @@ from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
 from django_pgbus.postgres.keys import stored, why_unusable
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import batch_ends, lifecycle, outcomes, refusals, results
 from django_pgbus.tasks.batch_ends import EVENTS, Callback, NewBatch
 from django_pgbus.tasks.blocks import Block, Kept, current
@@ -103,10 +104,12 @@ class Batch:
         if key is not None and (problem := why_unusable(key)):
             raise InvalidKey(f"The key of the batch {problem}.")
         if on_conflict not in ON_CONFLICT:
-            raise ValueError(f"on_conflict is one of {', '.join(map(repr, ON_CONFLICT))}, not {on_conflict!r}.")
+            raise ValueError(
+                f"on_conflict is one of {', '.join(map(repr, ON_CONFLICT))}, not {short_repr(on_conflict)}."
+            )
         if key is None and on_conflict != "reject":
             raise ValueError(
-                f"on_conflict={on_conflict!r} says what becomes of a second batch of a key: it needs a key."
+                f"on_conflict={short_repr(on_conflict)} says what becomes of a second batch of a key: it needs a key."
             )
         given = zip(EVENTS, (on_finish, on_success, on_failure), strict=True)
         encode_value(description, "description", "The description takes")
@@ -130,7 +133,7 @@ class Batch:
         self._lock = threading.Lock()
 
     def __repr__(self) -> str:
-        return f"<Batch {self.id or 'new'} {self.description!r}>"
+        return f"<Batch {self.id or 'new'} {short_repr(self.description)}>"
 
     # --- finding one ----------------------------------------------------------------------------------
 
@@ -140,7 +143,7 @@ class Batch:
         number = parsed_id(id)
         row = None if number is None else sql.FIND.row(id=number)
         if row is None:
-            raise BatchDoesNotExist(f"There is no batch {id!r}.")
+            raise BatchDoesNotExist(f"There is no batch {short_repr(id)}.")
         batch = cls()
         batch.id, batch.description, batch.properties = row.id, row.description, json.loads(row.properties)
         batch._key = stored(row.key) if row.key else None
@@ -320,7 +323,9 @@ class Batch:
 
     def _joined_by(self, task: Any) -> Block:
         if not isinstance(task, Task):
-            raise TypeError(f"A member of a batch is a task, as in batch.add(import_order, 42), not {task!r:.100}.")
+            raise TypeError(
+                f"A member of a batch is a task, as in batch.add(import_order, 42), not {short_repr(task)}."
+            )
         block = self._block
         if block is None:
             again = ""

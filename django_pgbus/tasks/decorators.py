@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar
 from django_pgbus.concurrency.policy import DURATION, Limit
 from django_pgbus.concurrency.policy import Key as LimitKey
 from django_pgbus.concurrency.policy import OnConflict as LimitOnConflict
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.policy import NOTES, checked_limit, checked_unique
 from django_pgbus.tasks.task import PgbusTask
@@ -78,7 +79,7 @@ def _declared(target: Any, option: str, declared: Any) -> Any:
         plain = {field.name: getattr(target, field.name) for field in fields(target)}
         return PgbusTask(**plain, **{option: declared})
     if not callable(target):
-        raise InvalidTask(f"{DECORATORS[option]} decorates a task or its function, not {target!r}.")
+        raise InvalidTask(f"{DECORATORS[option]} decorates a task or its function, not {short_repr(target)}.")
     notes = dict(getattr(target, NOTES, {}))
     if option in notes:
         raise _twice(target, option)

@@ -6,6 +6,7 @@ import sys
 from importlib import import_module
 from typing import Any
 
+from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 
 
@@ -29,7 +30,7 @@ def imported(path: str, what: str) -> Any:
     """Return what stands at `package.module.name`, or raise ImportError; `what` it should be is a task or a handler."""
     names = path.split(".")
     if len(names) < 2 or not all(name.isidentifier() for name in names):
-        raise ImportError(f"{path!r} is not the path of a {what}.")
+        raise ImportError(f"{short_repr(path)} is not the path of a {what}.")
     for cut in range(len(names) - 1, 0, -1):
         module_name, rest = ".".join(names[:cut]), names[cut:]
         try:
@@ -42,9 +43,13 @@ def imported(path: str, what: str) -> Any:
             try:
                 found = getattr(found, name)
             except AttributeError:
-                raise ImportError(f"The {what} {path} cannot be imported: {module_name} has no {name!r}.") from None
+                raise ImportError(
+                    f"The {what} {shorten(path, 500)} cannot be imported: {module_name} has no {short_repr(name)}."
+                ) from None
         return found
-    raise ImportError(f"The {what} {path} cannot be imported: there is no module {names[0]!r} or what is below it.")
+    raise ImportError(
+        f"The {what} {shorten(path, 500)} cannot be imported: there is no module {short_repr(names[0])} or what is below it."
+    )
 
 
 def checked_path(task: AnyTask) -> str:

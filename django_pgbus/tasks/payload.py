@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.plain import MAX_DEPTH, deeper_than, made_plain
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
@@ -151,7 +152,7 @@ def _read(text: str) -> Any:
 
 def _too_large(what: str, raw: bytes, document: dict[str, Any], name: str = "") -> InvalidPayload:
     sizes = {f"args[{index}]": _size(part) for index, part in enumerate(document.get("args", ()))}
-    sizes |= {f"kwargs[{name!r}]": _size(part) for name, part in document.get("kwargs", {}).items()}
+    sizes |= {f"kwargs[{short_repr(name)}]": _size(part) for name, part in document.get("kwargs", {}).items()}
     path = max(sizes, key=lambda name: sizes[name], default=name)
     return InvalidPayload(
         f"{what} {len(raw):,} bytes as JSON{f', most of it {path} ({sizes[path]:,})' if sizes else ''}; "

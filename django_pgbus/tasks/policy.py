@@ -14,6 +14,7 @@ from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask
 from django_pgbus.uniqueness import policy as uniqueness
 from django_pgbus.uniqueness.policy import Unique
@@ -65,7 +66,9 @@ def checked_queue(name: object) -> str:
 def checked_priority(value: object) -> int:
     """Return the priority, or raise ValueError."""
     if isinstance(value, bool) or not isinstance(value, int) or not TASK_MIN_PRIORITY <= value <= TASK_MAX_PRIORITY:
-        raise ValueError(f"priority is a whole number from {TASK_MIN_PRIORITY} to {TASK_MAX_PRIORITY}, not {value!r}.")
+        raise ValueError(
+            f"priority is a whole number from {TASK_MIN_PRIORITY} to {TASK_MAX_PRIORITY}, not {short_repr(value)}."
+        )
     return value
 
 
@@ -74,7 +77,7 @@ def checked_max_attempts(value: object) -> int | None:
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value < 2**31:
-        raise InvalidTask(f"max_attempts is a whole number from 1 (the runs in all), not {value!r}.")
+        raise InvalidTask(f"max_attempts is a whole number from 1 (the runs in all), not {short_repr(value)}.")
     return value
 
 
@@ -84,7 +87,7 @@ def checked_timeout(value: object) -> float | None:
         return None
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 < seconds < 1e9:
-        raise InvalidTask(f"timeout is a number of seconds above 0 or a timedelta, not {value!r}.")
+        raise InvalidTask(f"timeout is a number of seconds above 0 or a timedelta, not {short_repr(value)}.")
     return float(seconds)
 
 
@@ -94,13 +97,15 @@ def checked_backoff(value: object, second: str = "task_result") -> Backoff | Non
         return None
     wanted = f"backoff is a function (exception, {second}) -> seconds, timedelta, or None to give up"
     if not callable(value):
-        raise InvalidTask(f"{wanted}, not {value!r}; for a constant write `lambda exception, {second}: 10`.")
+        raise InvalidTask(f"{wanted}, not {short_repr(value)}; for a constant write `lambda exception, {second}: 10`.")
     if inspect.iscoroutinefunction(value):
         raise InvalidTask(f"{wanted}; an async function cannot be asked.")
     try:
         inspect.signature(value).bind(None, None)
     except TypeError as error:
-        raise InvalidTask(f"{wanted}; {getattr(value, '__name__', value)!r} cannot be called so: {error}.") from None
+        raise InvalidTask(
+            f"{wanted}; {short_repr(getattr(value, '__name__', value))} cannot be called so: {error}."
+        ) from None
     except ValueError:  # a built-in without a signature
         pass
     return value
@@ -109,7 +114,7 @@ def checked_backoff(value: object, second: str = "task_result") -> Backoff | Non
 def checked_transactional(value: object, func: Callable[..., Any]) -> bool:
     """Return whether the task runs inside the transaction that settles it."""
     if not isinstance(value, bool):
-        raise InvalidTask(f"transactional is True or False, not {value!r}.")
+        raise InvalidTask(f"transactional is True or False, not {short_repr(value)}.")
     if value and inspect.iscoroutinefunction(func):
         raise InvalidTask("An async function cannot be transactional: Django's transactions are synchronous.")
     return value
@@ -118,17 +123,19 @@ def checked_transactional(value: object, func: Callable[..., Any]) -> bool:
 def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...]:
     """Return the names of the arguments to mask."""
     if isinstance(value, str) or not isinstance(value, Iterable):
-        raise InvalidTask(f"sensitive is a tuple of names of arguments, as in ({str(value)!r},), not {value!r}.")
+        raise InvalidTask(
+            f"sensitive is a tuple of names of arguments, as in ({short_repr(str(value))},), not {short_repr(value)}."
+        )
     names = tuple(value)
     parameters = inspect.signature(func).parameters
     takes_any = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
     for name in names:
         if not isinstance(name, str):
-            raise InvalidTask(f"sensitive holds names of arguments, not {name!r}.")
+            raise InvalidTask(f"sensitive holds names of arguments, not {short_repr(name)}.")
         if name not in parameters and not takes_any:
             near = difflib.get_close_matches(name, parameters, n=1)
             raise InvalidTask(
-                f"sensitive names {name!r}, which {func.__name__}() does not take."
+                f"sensitive names {short_repr(name)}, which {func.__name__}() does not take."
                 + (f" Did you mean {near[0]!r}?" if near else "")
             )
     return names
@@ -137,11 +144,13 @@ def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...
 def checked_payload_keys(value: object) -> tuple[str, ...]:
     """Return the keys of a payload that nobody may read, or raise InvalidHandler."""
     if isinstance(value, str) or not isinstance(value, Iterable):
-        raise InvalidHandler(f"sensitive is a tuple of keys of the payload, as in ({str(value)!r},), not {value!r}.")
+        raise InvalidHandler(
+            f"sensitive is a tuple of keys of the payload, as in ({short_repr(str(value))},), not {short_repr(value)}."
+        )
     names = tuple(value)
     for name in names:
         if not isinstance(name, str):
-            raise InvalidHandler(f"sensitive holds keys of the payload, not {name!r}.")
+            raise InvalidHandler(f"sensitive holds keys of the payload, not {short_repr(name)}.")
     return names
 
 
@@ -152,7 +161,9 @@ def checked_unique(
     if value is None:
         return None
     if not isinstance(value, Unique):
-        raise InvalidTask(f'unique is a Unique, as in unique=Unique(key=lambda id: f"order-{{id}}"), not {value!r}.')
+        raise InvalidTask(
+            f'unique is a Unique, as in unique=Unique(key=lambda id: f"order-{{id}}"), not {short_repr(value)}.'
+        )
     if problem := uniqueness.problem_of(value):
         raise InvalidTask(f"ensures_uniqueness: {problem}.")
     if value.key is None and func is not None and (arguments := _arguments(func, takes_context=takes_context)):
@@ -169,7 +180,7 @@ def checked_limit(value: object) -> Limit | None:
     if value is None:
         return None
     if not isinstance(value, Limit):
-        raise InvalidTask(f"limit is Limit(to=...), as in limit=Limit(to=4), not {value!r}.")
+        raise InvalidTask(f"limit is Limit(to=...), as in limit=Limit(to=4), not {short_repr(value)}.")
     if problem := concurrency.problem_of(value):
         raise InvalidTask(f"limits_concurrency: {problem}.")
     return value

@@ -16,6 +16,7 @@ from datetime import timedelta
 from typing import Any, Concatenate, Literal, ParamSpec, TypeVar, overload
 
 from django_pgbus.concurrency.policy import Limit
+from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
@@ -182,7 +183,7 @@ def task(
     if unknown := [name for name in options if name not in OPTIONS]:
         raise TypeError(_unknown(unknown[0]))
     if isinstance(function, str):
-        raise TypeError(f"task() takes its options by name, as in task(queue_name={function!r}).")
+        raise TypeError(f"task() takes its options by name, as in task(queue_name={short_repr(function)}).")
 
     def declare(func: Callable[..., Any]) -> AnyTask:
         kind = task_backends[backend].task_class
@@ -203,6 +204,6 @@ def _unknown(name: str) -> str:
     if name == "run_after":
         return "run_after belongs to one call, not to the task: write .using(run_after=...).enqueue(...)."
     near = difflib.get_close_matches(name, OPTIONS, n=1)
-    return f"task() has no option {name!r}. " + (
+    return f"task() has no option {short_repr(name)}. " + (
         f"Did you mean {near[0]!r}?" if near else f"It has {', '.join(OPTIONS)}."
     )
