@@ -1,7 +1,7 @@
 """
 What pgbus announces.
 
-Code sends a signal and does not log: `log.py` turns signals into log lines, metrics count them. A receiver that
+Code sends a signal and does not log: `log/` turns signals into log lines, metrics count them. A receiver that
 raises is logged by Django and changes nothing. Sent by workers unless said; `delivery` is a
 `queues.message.Delivery`.
 """

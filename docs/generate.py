@@ -78,7 +78,7 @@ def _span(seconds: float) -> str:
 
 
 def signals() -> str:
-    """Return the tables of signals, from the comments of `signals.py` and the log lines of `log.py`."""
+    """Return the tables of signals, from the comments of `signals.py` and the log lines of `log/`."""
     source = (PACKAGE / "signals.py").read_text(encoding="utf-8")
     said = _log_lines()
     parts: list[str] = []
@@ -98,7 +98,7 @@ def _signal_table(rows: list[tuple[str, ...]]) -> str:
 
 
 def _log_lines() -> dict[str, str]:
-    """Return {signal: "LEVEL text"} of the receivers in `log.py`."""
+    """Return {signal: "LEVEL text"} of the receivers in `log/`."""
     from django_pgbus import log, signals
 
     names = {id(value): name for name, value in vars(signals).items() if not name.startswith("_")}
@@ -867,7 +867,7 @@ def _signals_page() -> str:
 
 PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/settings.md": ("django_pgbus/conf.py", lambda: f"{SETTINGS_INTRO}\n\n{settings()}"),
-    "reference/signals.md": ("django_pgbus/signals.py and log.py", _signals_page),
+    "reference/signals.md": ("django_pgbus/signals.py and log/", _signals_page),
     "reference/commands.md": ("django_pgbus/management/commands", lambda: f"{COMMANDS_INTRO}\n\n{commands()}"),
     "reference/declaring.md": (
         "django_pgbus/uniqueness/policy.py and concurrency/policy.py",

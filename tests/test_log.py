@@ -48,8 +48,8 @@ def test_a_dead_letter_that_was_not_run_any_more_tells_the_attempts_that_were(ca
 
 def test_an_event_for_nobody_is_a_warning_once_for_each_topic(caplog, monkeypatch):
     caplog.set_level(logging.INFO, "django_pgbus")
-    monkeypatch.setattr(log, "_for_nobody", set())
-    monkeypatch.setattr(log, "MOST_TOPICS", 2)
+    monkeypatch.setattr(log.events, "_for_nobody", set())
+    monkeypatch.setattr(log.events, "MOST_TOPICS", 2)
     for topic in ("a", "a", "b", "c", "a"):
         signals.event_unrouted.send(None, topic=topic, event_id=EVENT)
     assert [message.split()[3] for _, message in said(caplog)] == ["a", "b"]

@@ -1,0 +1,93 @@
+"""The logger, the fields of its records, and the decorator that connects a log line to its signal."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, MutableMapping
+from contextvars import ContextVar
+from functools import wraps
+from typing import Any, Final
+from uuid import UUID
+
+from django.dispatch import Signal
+
+from django_pgbus import signals
+from django_pgbus.tasks.failures import path_of
+
+# What signals name and a field may tell: numbers, states and names of things. Not keys: people choose them.
+FIELDS: Final = (
+    *("age", "by", "claimed", "code", "committed", "count", "delay", "ending", "entries", "failed", "group", "handler"),
+    *("handlers", "hard", "held", "high", "holder", "limit", "low", "module", "name", "part", "paused", "pid"),
+    *("policy", "position", "positions", "queue", "reason", "reclaims", "restart", "seconds", "section", "stream"),
+    *("succeeded", "task", "topic", "total", "worker"),
+)
+RENAMED: Final = {"event_id": "event", "id": "batch"}
+OF_DELIVERY: Final = ("task", "id", "queue", "delivery", "attempts", "batch", "event", "topic")
+
+_announced: ContextVar[tuple[str, dict[str, Any]]] = ContextVar("pgbus_announced", default=("", {}))
+
+
+class _WithFields(logging.LoggerAdapter[logging.Logger]):
+    def process(self, msg: Any, kwargs: MutableMapping[str, Any]) -> tuple[Any, MutableMapping[str, Any]]:
+        return msg, {**kwargs, "extra": {"pgbus": _fields(*_announced.get())}}
+
+
+logger = _WithFields(logging.getLogger("django_pgbus"), {})
+
+LINES: Final[dict[Signal, Callable[..., None]]] = {}
+
+
+def _fields(signal: str, named: dict[str, Any]) -> dict[str, Any]:
+    """Return what a signal is about, as plain values."""
+    told = {name: named.get(name) for name in FIELDS} | {new: named.get(old) for old, new in RENAMED.items()}
+    delivery, exception = named.get("delivery"), named.get("exception")
+    if delivery is not None:
+        told |= {name: getattr(delivery, name, None) for name in OF_DELIVERY}
+        attempts = told.pop("attempts")
+        told["attempt"] = attempts_run(delivery, exception) if signal == "task_dead_lettered" else attempts
+    if exception is not None:
+        told["exception"] = path_of(exception) if isinstance(exception, BaseException) else exception
+    return {"signal": signal} | {name: plain for name, value in told.items() if (plain := _plain(value)) is not None}
+
+
+def _plain(value: Any) -> Any:
+    return str(value) if isinstance(value, UUID) else value if isinstance(value, (str, int, float)) else None
+
+
+def attempts_run(delivery: Any, exception: BaseException | None) -> int:
+    """Return how often a dead letter ran: one that was not run any more was counted by its claim."""
+    attempts: int = delivery.attempts
+    return attempts - (exception is None)
+
+
+def job_label(delivery: Any, attempts: int | None = None) -> str:
+    """Return how log lines name a job."""
+    about = "" if delivery.topic is None else f" on {delivery.topic} ({delivery.event})"
+    attempt = delivery.attempts if attempts is None else attempts
+    return f"{delivery.task} #{delivery.id}{about} (delivery {delivery.delivery}, attempt {attempt})"
+
+
+def error_label(exception: BaseException) -> str:
+    """Return the type of an exception; all of one that tells what is missing in the code, which holds no arguments."""
+    name = type(exception).__name__
+    return f"{name}: {exception}" if isinstance(exception, (ImportError, SyntaxError)) else name
+
+
+def line(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    """Connect the decorated function to `signal`. Its records get the signal's arguments as fields."""
+    name = next(name for name, value in vars(signals).items() if value is signal)
+
+    def connect(function: Callable[..., None]) -> Callable[..., None]:
+        @wraps(function)
+        def write(**named: Any) -> None:
+            token = _announced.set((name, named))
+            try:
+                function(**named)
+            finally:
+                _announced.reset(token)
+
+        LINES[signal] = function
+        signal.connect(write, weak=False, dispatch_uid=f"pgbus.log.{function.__name__}")
+        return function
+
+    return connect
