@@ -1,11 +1,13 @@
 """
 The settings of pgbus: one dict `PGBUS`, every key with default, unit and check in one place.
 
-Durations are numbers of seconds or timedeltas; they are kept as seconds.
+Durations are numbers of seconds or timedeltas; they are kept as seconds. Any value may be a string, as it comes from the
+environment, and an empty string means the default.
 """
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
@@ -21,6 +23,8 @@ ANY_QUEUE = "*"
 EVENT_QUEUE = "@"  # what the name of a queue of events begins with
 ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
+
+_FLAGS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
 
 
 def _setting(default: Any, text: str, *, unit: str = "", kind: str = "text", low: float | None = None) -> Any:
@@ -148,27 +152,44 @@ def _read(setting: Any, value: Any) -> Any:
     if value is None and (kind.endswith("?") or setting.default is None):
         return None
     kind = kind.rstrip("?")
+    if isinstance(value, str):
+        if not value.strip():
+            return setting.default
+        value = _parse(value, kind)
     if kind == "text":
-        if not isinstance(value, str) or not value:
-            raise TypeError(f"must be a text, not {value!r}.")
+        if not isinstance(value, str):
+            raise TypeError(f"must be a string, not {type(value).__name__}.")
         return value
     if kind == "flag":
         if not isinstance(value, bool):
-            raise TypeError(f"must be True or False, not {value!r}.")
+            raise TypeError(f"must be True or False, not {value!r:.80}.")
         return value
     if isinstance(value, timedelta) and kind == "duration":
         value = value.total_seconds()
     if isinstance(value, bool) or not isinstance(value, (int, float)) or value != value:
-        raise TypeError(f"must be a number{' of seconds or a timedelta' if kind == 'duration' else ''}, not {value!r}.")
+        raise TypeError(
+            f"must be a number{' of seconds or a timedelta' if kind == 'duration' else ''}, not {value!r:.80}."
+        )
     if kind == "count" and not isinstance(value, int):
-        raise TypeError(f"must be a whole number, not {value!r}.")
+        raise TypeError(f"must be a whole number, not {value!r:.80}.")
     if value in (float("inf"), float("-inf")):
-        raise ValueError(f"must be finite, not {value!r}.")
+        raise ValueError(f"must be finite, not {value!r:.80}.")
     if low is not None and value < low:
-        raise ValueError(f"must be at least {low:g}, not {value!r}.")
+        raise ValueError(f"must be at least {low:g}, not {value!r:.80}.")
     if kind == "share" and value > 1:
-        raise ValueError(f"must be at most 1, not {value!r}.")
+        raise ValueError(f"must be at most 1, not {value!r:.80}.")
     return value if kind == "count" else float(value)
+
+
+def _parse(text: str, kind: str) -> Any:
+    """Return the flag or number that a string stands for, or the string itself if it is neither."""
+    if kind == "flag":
+        return _FLAGS.get(text.strip().lower(), text)
+    if kind != "text":
+        for number in (int, float):
+            with contextlib.suppress(ValueError):
+                return number(text)
+    return text
 
 
 @cache

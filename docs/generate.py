@@ -790,7 +790,10 @@ One dict in the project's settings, every key optional:
 PGBUS = {"VISIBILITY_TIMEOUT": 30, "SHUTDOWN_GRACE": 60}
 ```
 
-It is read when it is first needed and anew after `override_settings`. An unknown key or a wrong value is the check
+Values may be strings, as they come from the environment: `"30"`, `"0.5"`, `"true"` (or `yes`, `on`, `1`) and `"false"` (or
+`no`, `off`, `0`). An empty string means the default.
+
+The dict is read when it is first needed and again after `override_settings`. An unknown key or a wrong value is the check
 error [pgbus.E001](checks.md#pgbus-e001), with a suggestion."""
 
 SIGNALS_INTRO = """# Signals

@@ -68,7 +68,7 @@ def test_the_test_project_is_set_up_rightly():
     ("declared", "message"),
     [
         ({"MAX_ATTEMPT": 3}, "Did you mean 'MAX_ATTEMPTS'?"),
-        ({"POLL_INTERVAL": "1"}, "PGBUS['POLL_INTERVAL'] must be a number of seconds or a timedelta"),
+        ({"POLL_INTERVAL": "soon"}, "PGBUS['POLL_INTERVAL'] must be a number of seconds or a timedelta"),
         ({"VISIBILITY_TIMEOUT": 30, "BEAT_INTERVAL": 15}, "one late beat would let a running job run twice"),
         (["nonsense"], "PGBUS is a list."),
     ],

@@ -59,21 +59,54 @@ def test_an_unknown_name_gets_a_suggestion():
         ("MAX_ATTEMPTS", 0, "at least 1"),
         ("MAX_ATTEMPTS", 2.5, "whole number"),
         ("MAX_ATTEMPTS", True, "must be a number"),
-        ("MAX_ATTEMPTS", "5", "must be a number"),
+        ("MAX_ATTEMPTS", "five", "must be a number"),
+        ("MAX_ATTEMPTS", "2.5", "whole number"),
+        ("MAX_ATTEMPTS", "0", "at least 1"),
+        ("POLL_INTERVAL", "nan", "must be a number"),
+        ("POLL_INTERVAL", "inf", "must be finite"),
+        ("MCP_PAYLOADS", "maybe", "True or False"),
         ("POLL_INTERVAL", -1, "at least"),
         ("POLL_INTERVAL", None, "must be a number of seconds or a timedelta"),
         ("POLL_INTERVAL", float("nan"), "must be a number"),
         ("BACKOFF_CAP", float("inf"), "must be finite"),
         ("BACKOFF_JITTER", 1.5, "at most 1"),
         ("BACKOFF_JITTER", timedelta(1), "must be a number"),
-        ("DATABASE", 3, "must be a text"),
-        ("DATABASE", "", "must be a text"),
+        ("DATABASE", 3, "must be a string"),
         ("VISIBILITY_TIMEOUT", 0, "at least 1"),
     ],
 )
 def test_a_wrong_value_is_refused_in_a_sentence(name, value, says):
     assert f"PGBUS[{name!r}]" in complaint(**{name: value})
     assert says in complaint(**{name: value})
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "expected"),
+    [
+        ("VISIBILITY_TIMEOUT", "30", 30.0),
+        ("POLL_INTERVAL", "0.5", 0.5),
+        ("THREADS", " 4\n", 4),
+        ("HEALTH_PORT", "8001", 8001),
+        ("BACKOFF_JITTER", "0.25", 0.25),
+        ("MCP_PAYLOADS", "true", True),
+        ("MCP_PAYLOADS", "1", True),
+        ("MCP_PAYLOADS", "False", False),
+        ("MCP_PAYLOADS", "0", False),
+        ("METRICS_TOKEN", "007", "007"),
+    ],
+)
+def test_strings_from_the_environment_are_converted(settings, name, text, expected):
+    settings.PGBUS = {name: text}
+    value = getattr(get_settings(), name)
+    assert (value, type(value)) == (expected, type(expected))
+    assert list(problems(settings.PGBUS)) == []
+
+
+@pytest.mark.parametrize("empty", ["", " "])
+def test_an_empty_string_means_the_default(settings, empty):
+    settings.PGBUS = {setting.name: empty for setting in fields(Settings)}
+    assert get_settings() == Settings()
+    assert list(problems(settings.PGBUS)) == []
 
 
 def test_all_faults_are_named_at_once():
