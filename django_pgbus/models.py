@@ -1,5 +1,6 @@
 """The models of all components, where Django looks for them."""
 
+import django_pgbus.postgres.driver  # noqa: F401  (first, because it explains a missing psycopg)
 from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.events.models import Subscription

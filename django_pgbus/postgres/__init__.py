@@ -7,6 +7,7 @@ transactions when PostgreSQL ended them. `own_connection` gives a worker's threa
 `listen` waits on one for notifications.
 """
 
+from django_pgbus.postgres import driver  # noqa: F401  (first, because it explains a missing psycopg)
 from django_pgbus.postgres.locks import LOCK_ORDER
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, retrying
 from django_pgbus.postgres.statement import Statement
