@@ -18,10 +18,12 @@ import logging
 from collections.abc import Awaitable, Callable, MutableMapping
 from io import BytesIO
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from django.conf import settings
 from django.core.exceptions import SuspiciousOperation
 from django.core.handlers.asgi import ASGIRequest
+from django.utils.http import is_same_domain
 
 from django_pgbus.conf import get_settings
 from django_pgbus.observability.access import bearer, is_token
@@ -79,7 +81,7 @@ def _refusal(scope: Scope) -> Refusal | None:
     except SuspiciousOperation:
         return 400, "This host is not among ALLOWED_HOSTS.", {}
     origin = request.headers.get("Origin")
-    if origin is not None and origin != f"{request.scheme}://{host}" and origin not in settings.CSRF_TRUSTED_ORIGINS:
+    if origin is not None and origin != f"{request.scheme}://{host}" and not _is_trusted(origin):
         return 403, "Another site asks.", {}
     given = bearer(request)
     if given is None:
@@ -89,6 +91,21 @@ def _refusal(scope: Scope) -> Refusal | None:
     if request.method != "POST":  # a GET would open a stream on which nothing is ever sent
         return 405, "Ask with POST.", {"Allow": "POST"}
     return None
+
+
+def _is_trusted(origin: str) -> bool:
+    """Return whether CSRF_TRUSTED_ORIGINS lists the origin, exactly or as `https://*.example.com`, by Django's rules."""
+    if origin in settings.CSRF_TRUSTED_ORIGINS and "*" not in origin:
+        return True
+    try:
+        given = urlsplit(origin)
+    except ValueError:
+        return False
+    wildcards = (urlsplit(trusted) for trusted in settings.CSRF_TRUSTED_ORIGINS if "*" in trusted)
+    return any(
+        given.scheme == wildcard.scheme and is_same_domain(given.netloc, wildcard.netloc.lstrip("*"))
+        for wildcard in wildcards
+    )
 
 
 def _path(scope: Scope) -> str:

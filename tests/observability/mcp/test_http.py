@@ -182,10 +182,18 @@ def test_only_our_own_hosts_are_answered(application: Any) -> None:
         ("https://shop.example", 403),
         ("null", 403),
         ("", 403),
+        ("https://a.office.example", 200),
+        ("https://a.b.office.example", 200),
+        ("https://office.example", 200),
+        ("http://a.office.example", 403),
+        ("https://a.office.example:8443", 403),
+        ("https://otheroffice.example", 403),
+        ("https://office.example.other.example", 403),
+        ("https://[", 403),
     ],
 )
 def test_a_browser_asks_from_our_own_site_only(application: Any, settings: Any, origin: str, status: int) -> None:
-    settings.CSRF_TRUSTED_ORIGINS = ["https://tools.example"]
+    settings.CSRF_TRUSTED_ORIGINS = ["https://tools.example", "https://*.office.example"]
     assert post(application, {**KNOWN, "Origin": origin}).status_code == status
 
 
