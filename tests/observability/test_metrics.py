@@ -137,6 +137,12 @@ def test_events() -> None:
     assert found.of("pgbus_event_claims") == {("running",): 1, ("silent",): 0, ("completed",): 0}
     assert found.of("pgbus_events_skipped_total") == {("completed",): 50, ("cached",): 0, ("owned",): 0}
     assert found.value("pgbus_events_unrouted") == 5
+    assert found.of("pgbus_event_count") == {
+        ("skipped", "completed"): 50,
+        ("skipped", "cached"): 0,
+        ("skipped", "owned"): 0,
+        ("unrouted", "no_handler"): 5,
+    }
 
 
 @pytest.mark.django_db

@@ -25,6 +25,12 @@ UNROUTED: Final = Metric(
     "Events that met no handler, of the topics seen within ARCHIVE_RETENTION. Falls when a topic is forgotten.",
     bounded=True,
 )
+EVENT_COUNT: Final = Metric(
+    "pgbus_event_count",
+    "Events that no handler ran for: status `skipped` with the reason, or `unrouted` if no handler had subscribed.",
+    ("status", "reason"),
+    bounded=True,
+)
 
 
 def read(readings: Readings) -> None:
@@ -34,9 +40,15 @@ def read(readings: Readings) -> None:
         readings.set(CLAIMS, getattr(counts, state), state)
     for skipped in stats.skipped():
         readings.set(SKIPPED, skipped.number, skipped.reason)
-    readings.set(UNROUTED, stats.unrouted_total())
+        readings.set(EVENT_COUNT, skipped.number, "skipped", skipped.reason)
+    unrouted = stats.unrouted_total()
+    readings.set(UNROUTED, unrouted)
+    readings.set(EVENT_COUNT, unrouted, "unrouted", "no_handler")
 
 
 SECTION: Final = Section(
-    name="idempotency", title="Claims, and events not handled", metrics=(CLAIMS, SKIPPED, UNROUTED), read=read
+    name="idempotency",
+    title="Claims, and events not handled",
+    metrics=(CLAIMS, SKIPPED, UNROUTED, EVENT_COUNT),
+    read=read,
 )
