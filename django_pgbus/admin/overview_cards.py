@@ -10,7 +10,7 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin import charts, words
 from django_pgbus.admin.reading import Found
-from django_pgbus.concurrency.models import BlockedExecution
+from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.concurrency.stats import Parked
 from django_pgbus.insights.models import RunCount
 from django_pgbus.insights.stats import Point
@@ -42,8 +42,8 @@ def cards(pages: Pages, found: Found) -> Cards:
         retrying = None if delays is None else sum((of_queue.retrying for of_queue in delays.values()), Count(0))
         yield _counted(url, lambda n: ngettext("delayed", "delayed", n), totals.delayed if totals else None)
         yield _counted(f"{url}?reason=retry", lambda n: ngettext("retrying", "retrying", n), retrying)
-    if url := pages.get(BlockedExecution):
-        yield _parked(url, found.get("parked"))
+    if url := pages.get(BlockedExecution):  # The card links to Locks, which shows what parked jobs wait for.
+        yield _parked(pages.get(Semaphore, url), found.get("parked"))
     if url := pages.get(DeadLetter):
         died = found.get("died")
         note = gettext("%(number)s in the last hour") % {"number": words.count(died)} if died else ""

@@ -108,6 +108,7 @@ def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) ->
     assert found["dead letters"]["note"] == "1 in the last hour"
     assert found["worker"]["note"] == "3 of 10 threads busy"
     assert found["retrying"]["url"] == listed("delayed", "?reason=retry")
+    assert found["parked"]["url"] == listed("semaphore")
     assert found["failures"]["url"] == listed("runcount")
     for card in found.values():
         assert admin_client.get(card["url"]).status_code == 200
@@ -210,6 +211,10 @@ def test_each_number_is_seen_by_whoever_may_see_its_page(permission: str, places
 def test_a_rate_of_a_queue_is_seen_by_whoever_may_see_the_insights(places: Places, login: Login) -> None:
     assert not shown(login("view_queuestate", username="queues")).context["queues"]["has_rates"]
     assert shown(login("view_queuestate", "view_runcount", username="both")).context["queues"]["has_rates"]
+
+
+def test_the_parked_card_links_to_the_parked_jobs_for_a_user_who_may_not_see_locks(login: Login) -> None:
+    assert cards(login("view_blockedexecution"))["parked"]["url"] == listed("blockedexecution")
 
 
 def test_only_what_somebody_sees_is_asked_for(places: Places, login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
