@@ -1,24 +1,22 @@
-"""
-The rows of an order file: reading them, and what makes one broken.
-
-A line is parsed by itself (no field may hold a line break), so a stray quote breaks its own row and not the rest.
-"""
+"""The rows of an order file: reading and validating them."""
 
 from __future__ import annotations
 
-import csv
 import hashlib
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+from shop import spellings
+from shop.spreadsheet import EXTRA, read_table
+
 COLUMNS = ("order_id", "customer_id", "placed_on", "quantity", "amount")
-EXTRA = "extra"
 
 _WHOLE = re.compile(r"-?[0-9]{1,9}", re.ASCII)
 _MONEY = re.compile(r"-?[0-9]{1,8}(\.[0-9]{1,2})?", re.ASCII)
@@ -27,10 +25,6 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 class BrokenRowError(ValueError):
     """A row that is no order; trying again will not help."""
-
-
-class HeaderError(ValueError):
-    """A file that is no order file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,23 +49,17 @@ class OrderRow:
 
 
 def read(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
-    """
-    Yield (line number, row) for each line below the header that is not blank.
-
-    Bytes that are not UTF-8 arrive as lone surrogates. Raises HeaderError.
-    """
-    with path.open(encoding="utf-8-sig", errors="surrogateescape") as lines:
-        header = [name.strip() for name in _fields(next(lines, ""))]
-        if sorted(header) != sorted(COLUMNS):
-            raise HeaderError(f"{path} begins with {header}, not with the columns {', '.join(COLUMNS)}.")
-        for number, line in enumerate(lines, start=2):
-            if not line.strip():
-                continue
-            values = _fields(line)
-            row: dict[str, Any] = dict(zip(header, values, strict=False))
-            if len(values) > len(header):
-                row[EXTRA] = values[len(header) :]
-            yield number, row
+    """Yield (line number, row) for each row, with numbers and dates in the shop's spelling. Raises HeaderError."""
+    day_first = spellings.is_day_first(row.get("placed_on", "") for _, row in read_table(path, COLUMNS))
+    converters: dict[str, Callable[[str], str]] = {
+        "order_id": spellings.whole_number,
+        "customer_id": spellings.whole_number,
+        "placed_on": partial(spellings.day, day_first=day_first),
+        "quantity": spellings.whole_number,
+        "amount": spellings.amount,
+    }
+    for number, row in read_table(path, COLUMNS):
+        yield number, {name: converters[name](value) if name in COLUMNS else value for name, value in row.items()}
 
 
 def validate(row: dict[str, Any]) -> OrderRow:
@@ -80,7 +68,7 @@ def validate(row: dict[str, Any]) -> OrderRow:
         if not isinstance(row.get(name), str):
             raise BrokenRowError(f"{name} is missing")
     if row.get(EXTRA):
-        raise BrokenRowError(f"has fields beyond its {len(COLUMNS)} columns: {row[EXTRA]!r}")
+        raise BrokenRowError(f"has fields beyond its {len(COLUMNS)} columns: {row[EXTRA]!r:.200}")
     return OrderRow(
         order_id=_whole("order_id", row["order_id"]),
         customer_id=_whole("customer_id", row["customer_id"]),
@@ -108,16 +96,9 @@ def identity(row: dict[str, Any]) -> str:
         return f"row-{hashlib.sha256(text.encode(errors='surrogateescape')).hexdigest()}"
 
 
-def _fields(line: str) -> list[str]:
-    try:
-        return next(csv.reader([line]), [])
-    except csv.Error:  # a field beyond the reader's limit: kept whole, validation will say what it is not
-        return [line.rstrip("\n")]
-
-
 def _whole(name: str, text: str) -> int:
     if not _WHOLE.fullmatch(text):
-        raise BrokenRowError(f"{name} {text!r} is not a whole number")
+        raise BrokenRowError(f"{name} {text!r:.80} is not a whole number")
     if int(text) < 1:
         raise BrokenRowError(f"{name} {text} is {'negative' if int(text) < 0 else 'zero'}")
     return int(text)
@@ -125,16 +106,21 @@ def _whole(name: str, text: str) -> int:
 
 def _money(name: str, text: str) -> Decimal:
     if not _MONEY.fullmatch(text):
-        raise BrokenRowError(f"{name} {text!r} is not an amount of money")
+        raise BrokenRowError(f"{name} {text!r:.80} is not an amount of money")
     if text.startswith("-"):
         raise BrokenRowError(f"{name} {text} is negative")
     return Decimal(text)
 
 
 def _day(name: str, text: str) -> date:
+    if len(readings := spellings.possible_dates(text)) > 1:
+        raise BrokenRowError(
+            f"{name} {text!r:.80} is ambiguous: it can be {readings[0]} or {readings[1]}, and the other dates in the file "
+            "do not show whether the day comes first. Write it as YYYY-MM-DD."
+        )
     try:
         if not _DAY.fullmatch(text):
             raise ValueError(text)
         return date.fromisoformat(text)
     except ValueError:
-        raise BrokenRowError(f"{name} {text!r} is not a date") from None
+        raise BrokenRowError(f"{name} {text!r:.80} is not a date") from None

@@ -38,6 +38,7 @@ from shop import (
     reports,
     rows,
     runs,
+    spreadsheet,
     streams,
     tasks,
     welcomes,
@@ -173,9 +174,9 @@ class Reading(SimpleTestCase):
             rows.validate(found)
 
     def test_other_columns_are_refused(self) -> None:
-        with pytest.raises(rows.HeaderError, match="order_id"):
+        with pytest.raises(spreadsheet.HeaderError, match="order_id"):
             self.read("id,name\n1,x\n")
-        with pytest.raises(rows.HeaderError):
+        with pytest.raises(spreadsheet.HeaderError):
             self.read("")
 
 
@@ -216,7 +217,7 @@ class Importer(TestCase):
         assert "409 rows read, 407 enqueued, 2 there already, 0 refused" in out.getvalue()
         assert "written out" in out.getvalue()
         assert f"batch {BatchRow.objects.get().id}: a report is mailed" in out.getvalue()
-        with order_file("nonsense\n") as path, pytest.raises(CommandError, match="begins with"):
+        with order_file("nonsense\n") as path, pytest.raises(CommandError, match="order_id"):
             call_command("import_orders", path)
 
     def test_the_same_file_twice_is_imported_once(self) -> None:

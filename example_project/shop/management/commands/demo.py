@@ -13,7 +13,7 @@ from shop.demo.run import DemoError, Plan, run
 from shop.demo.site import SiteError
 from shop.demo.workers import WorkersError
 from shop.management.commands.import_orders import positive
-from shop.rows import HeaderError
+from shop.spreadsheet import HeaderError
 
 SAMPLE = Path(__file__).resolve().parents[3] / "orders_sample.csv"
 

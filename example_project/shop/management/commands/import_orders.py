@@ -8,7 +8,8 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from shop.importing import Imported, import_file
-from shop.rows import COLUMNS, HeaderError
+from shop.rows import COLUMNS
+from shop.spreadsheet import HeaderError
 
 
 class Command(BaseCommand):

@@ -1,0 +1,74 @@
+"""
+Read a CSV file as spreadsheets and people write it.
+
+The header may follow title rows, spell the column names in any case, and have other columns too. Each line is parsed by
+itself, so that a stray quote breaks only its own row. A field therefore cannot contain a line break.
+"""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import itertools
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+DELIMITERS = (",", ";", "\t", "|")
+MAX_HEADER_LINE = 50
+EXTRA = "extra"  # The key under which a row keeps fields that have no column in the header.
+
+
+class HeaderError(ValueError):
+    """The file has no usable header."""
+
+
+def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[str, Any]]]:
+    """
+    Yield (line number, {column: text}) for each row that is not empty. Other columns are left out.
+
+    The file is UTF-8, or UTF-16 with a byte order mark. Bytes that are not UTF-8 arrive as lone surrogates.
+    """
+    with path.open("rb") as file:
+        is_utf16 = file.read(2) in {codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE}
+    encoding, errors = ("utf-16", "replace") if is_utf16 else ("utf-8-sig", "surrogateescape")
+    with path.open(encoding=encoding, errors=errors) as file:
+        lines = enumerate(file, start=1)
+        delimiter, header = _find_header(path, lines, columns)
+        for number, line in lines:
+            values = _fields(line, delimiter)
+            if not any(values):
+                continue
+            row: dict[str, Any] = {name: text for name, text in zip(header, values, strict=False) if name in columns}
+            if any(values[len(header) :]):
+                row[EXTRA] = values[len(header) :]
+            yield number, row
+
+
+def _find_header(path: Path, lines: Iterator[tuple[int, str]], columns: Sequence[str]) -> tuple[str, list[str]]:
+    """Consume the lines up to the header, and return its delimiter and column names."""
+    missing = list(columns)
+    for number, line in itertools.islice(lines, MAX_HEADER_LINE):
+        for delimiter in DELIMITERS:
+            header = [re.sub(r"[\s_-]+", "_", name.lower()) for name in _fields(line, delimiter)]
+            missing = min(missing, [name for name in columns if name not in header], key=len)
+            if missing:
+                continue
+            if repeated := [name for name in columns if header.count(name) > 1]:
+                raise HeaderError(f"{path}, line {number}: the column {repeated[0]} appears twice. Remove one.")
+            # A delimiter at the end of the header is no column: a value under it means that the row has shifted.
+            while not header[-1]:
+                header.pop()
+            return delimiter, header
+    raise HeaderError(
+        f"{path}: expected a header with the columns {', '.join(columns)} in the first {MAX_HEADER_LINE} lines. "
+        f"Missing: {', '.join(missing)}."
+    )
+
+
+def _fields(line: str, delimiter: str) -> list[str]:
+    try:
+        return [text.strip() for text in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), [])]
+    except csv.Error:  # A field over the reader's size limit. Keep the line whole, and let validation reject it.
+        return [line.rstrip("\n")]

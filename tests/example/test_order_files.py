@@ -1,0 +1,78 @@
+"""Order files as spreadsheets and people write them."""
+
+from datetime import date
+from decimal import Decimal
+
+import pytest
+from shop import rows, spreadsheet
+
+HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
+ORDER = rows.OrderRow(order_id=17, customer_id=3, placed_on=date(2024, 6, 17), quantity=2, amount=Decimal("1234.50"))
+
+
+@pytest.fixture
+def read(tmp_path):
+    def read(text, encoding="utf-8"):
+        path = tmp_path / "orders.csv"
+        path.write_text(text, encoding=encoding)
+        return [rows.validate(row) for _, row in rows.read(path)]
+
+    return read
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "order_id;customer_id;placed_on;quantity;amount\n17;3;17.06.2024;2;1234,50",
+        "order_id\tcustomer_id\tplaced_on\tquantity\tamount\n17\t3\t2024-06-17\t2\t1234.5",
+        "ORDER_ID,Customer Id,Placed-On,QUANTITY,Amount\n17,3,2024-06-17,2,1234.50",
+        'note,order_id,customer_id,placed_on,quantity,amount,extra\n"a, b",17,3,2024-06-17,2,1234.50,c',
+        'order_id, customer_id, placed_on, quantity, amount\n17, 3, "Jun 17, 2024", 2, "1,234.50"',
+        f"Orders; June 2024,,,,\n\n{HEADER},,,,\n17,3,2024-06-17,2,1234.50,",
+        f'{HEADER}17.0,3.0,17/06/2024,2.00,"1.234,50"',
+        f"{HEADER}17,3,6/17/2024,2,1.2345E+03",
+        f"{HEADER}17,3,2024/06/17,2,1234.50",
+        f"{HEADER}17,3,17 Jun 2024,2,1234.50",
+    ],
+)
+def test_ordinary_spellings_give_the_same_order(read, text):
+    assert read(text) == [ORDER]
+
+
+def test_utf16(read):
+    assert read(f"{HEADER}17,3,2024-06-17,2,1234.50", "utf-16") == [ORDER]
+
+
+@pytest.mark.parametrize(("other", "expected"), [("17/06/2024", date(2024, 2, 1)), ("06/17/2024", date(2024, 1, 2))])
+def test_other_dates_show_whether_the_day_comes_first(read, other, expected):
+    first, _ = read(f"{HEADER}1,3,01/02/2024,2,5\n2,3,{other},2,5")
+    assert first.placed_on == expected
+
+
+@pytest.mark.parametrize("others", [[], ["2024-06-17"], ["17/06/2024", "06/17/2024"]])
+def test_an_ambiguous_date_is_refused_with_both_readings(read, others):
+    with pytest.raises(rows.BrokenRowError, match="2024-02-01.*2024-01-02"):
+        read(HEADER + "".join(f"1,3,{day},2,5\n" for day in ["01/02/2024", *others]))
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        '17,3,2024-06-17,2,"1,234"',
+        "17,3,2024-06-17,2,1.234",
+        "17,3,2024-06-17,2,1.234.50",
+        "17,3,2024-06-17,2.000,5",
+        "17,3,2024-06-17,2,1234,50",
+        "17,3,31/06/2024,2,5",
+        "17,3,17/06/24,2,5",
+    ],
+)
+def test_uncertain_values_are_not_guessed(read, line):
+    with pytest.raises(rows.BrokenRowError):
+        read(HEADER + line)
+
+
+@pytest.mark.parametrize("header", ["order_id,customer_id,placed_on,quantity", f"Amount,{HEADER}"])
+def test_a_missing_or_repeated_column_is_named(read, header):
+    with pytest.raises(spreadsheet.HeaderError, match="amount"):
+        read(header)
