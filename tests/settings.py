@@ -6,6 +6,7 @@ The settings of the test project, and of the tools that import settings (mypy, S
                                      processes, has its own, deleted after it
     PGBUS_EMBEDDED=0                 start no server: for tools that only read
     PGBUS_TEST_SUFFIX                added to the names of the test databases, so that runs can share a server
+    PGBUS_TEST_XID_EPOCH=N           a new embedded server starts as if N * 2^32 transactions had run
     PGBUS_TEST_UNFOLD=1              django-unfold is among the apps
     PGBUS_TEST_SERVER_SIDE_BINDING=1, PGBUS_TEST_POOL=1      the suite once more with that option of psycopg
     PGBUS_TEST_ORDERS                the file of 6,919 real orders: the demonstration is given with it too, which takes long
@@ -29,6 +30,7 @@ env = environ.Env()
 sys.path.append(str(Path(__file__).parents[1] / "example_project"))
 MEMORY_NEEDED = 4 << 30  # bytes free, of which a server uses a tenth
 MADE_FOR = "PGBUS_TEST_PGDATA_MADE_FOR"  # "run" or a name of xdist's; not set where a person has chosen the folder
+XID_EPOCH = int(os.environ.get("PGBUS_TEST_XID_EPOCH") or 0)
 SERVER = {
     "fsync": "off",
     "synchronous_commit": "off",
@@ -38,9 +40,22 @@ SERVER = {
 }
 
 
-def _embedded(name: str) -> dict[str, Any]:
+def embedded_server(folder: str | Path, *, keep: bool, xid_epoch: int) -> Any:
+    """Return an embedded server, not yet started. A new cluster gets this transaction id epoch."""
     from django_pgbus.embedded import EmbeddedPostgres
 
+    class Server(EmbeddedPostgres):
+        def _create_cluster(self) -> None:
+            super()._create_cluster()
+            if xid_epoch:
+                done = self._tool("pg_resetwal", "--epoch", str(xid_epoch), "-D", str(self.cluster))
+                if done.returncode:
+                    raise RuntimeError(f"pg_resetwal failed:\n{done.stdout}")
+
+    return Server(folder, keep=keep)
+
+
+def _embedded(name: str) -> dict[str, Any]:
     # A database each is not enough for xdist: the oldest transaction, which streams wait for, is the server's.
     worker = os.environ.get("PYTEST_XDIST_WORKER")
     needs_its_own = worker is not None and os.environ.get(MADE_FOR) == "run"
@@ -48,7 +63,7 @@ def _embedded(name: str) -> dict[str, Any]:
     if not keep:  # the processes that tests start inherit both, and so share the server
         os.environ[MADE_FOR] = worker or "run"
         os.environ["PGBUS_TEST_PGDATA"] = str(place_for_a_run() / f"pgbus-test-{secrets.token_hex(4)}")
-    server = EmbeddedPostgres(os.environ["PGBUS_TEST_PGDATA"], keep=keep)
+    server = embedded_server(os.environ["PGBUS_TEST_PGDATA"], keep=keep, xid_epoch=XID_EPOCH)
     server.start(**SERVER)
     return server.database(name)
 

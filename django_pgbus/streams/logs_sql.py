@@ -71,12 +71,13 @@ HOLD_IF_FREE = Statement(
 
 # --- tables of logs ----------------------------------------------------------------------------------------
 
-# Where a partition was made by a transaction that may still run, our own included, its row in the catalog is not older
-# than the oldest that runs: such a partition is not settled, and may be rolled back.
+# A partition is not settled, and may be rolled back, if its catalog row is not older than the oldest running transaction.
+# xmin has 32 bits, so the snapshot's xid8 is cast to xid, which drops the epoch. The age of a row wraps to a large
+# negative number after 2^31 transactions; only a small negative age belongs to a subtransaction of ours.
 PARTITIONS = Statement(
     sql="""
     SELECT substring(child.relname FROM '[0-9]+$')::bigint AS number, inherited.inhdetachpending AS is_pending,
-           age(child.xmin) > age(pg_snapshot_xmin(pg_current_snapshot())::text::xid) AS is_settled
+           age(child.xmin) NOT BETWEEN -100000000 AND age(pg_snapshot_xmin(pg_current_snapshot())::xid) AS is_settled
     FROM pg_inherits AS inherited
     JOIN pg_class AS child ON child.oid = inherited.inhrelid
     WHERE inherited.inhparent = to_regclass(%(log)s::text)

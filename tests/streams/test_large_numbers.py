@@ -1,0 +1,42 @@
+"""Transaction ids, job ids and positions beyond 32 bits."""
+
+from __future__ import annotations
+
+import os
+import re
+
+import pytest
+from django.db import transaction
+
+from django_pgbus.streams import partitions
+from tests.architecture.statements import all_statements
+from tests.sessions import execute
+from tests.settings import XID_EPOCH
+from tests.streams.logs import declared, made, payloads  # noqa: F401
+
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
+
+
+@pytest.mark.skipif(bool(os.environ.get("DATABASE_URL")), reason="only the embedded server gets the epoch")
+def test_the_server_has_the_requested_epoch():
+    assert execute("SELECT pg_current_xact_id()::text::bigint >> 32") == [(XID_EPOCH,)]
+
+
+def test_no_statement_parses_an_xid8_as_an_xid():
+    assert [name for name, statement in all_statements() if re.search(r"::text::xid\b", statement.sql)] == []
+
+
+def test_appends_in_one_transaction():
+    log = made()
+    with transaction.atomic():
+        log.append(1)
+        log.append(2)
+    assert payloads(log) == [1, 2]
+
+
+def test_a_partition_made_in_a_later_savepoint_is_not_settled():
+    log = made(partition_size=10)
+    with transaction.atomic():
+        log.append(1)
+        partitions.make_room(log.id(), 10, 10)
+        assert not partitions.attached(log.id())[-1].is_settled
