@@ -63,6 +63,10 @@ class Runnable:
     is_async: bool
     policy: Policy
 
+    def for_topic(self, topic: str) -> Runnable:
+        """Return what runs the messages of this topic: one function may have a policy for each group of a stream."""
+        return self
+
     def open(self, call: Call, worker: str) -> None:
         """Read what the message carries into `call`; raises what is wrong with it."""
         raise NotImplementedError
@@ -259,12 +263,18 @@ def kind_of(topic: str | None) -> str:
 
 def known(delivery: Delivery) -> Runnable | None:
     """Return what is to be run if it has been loaded here before."""
-    return _loaded[kind_of(delivery.topic)].get(delivery.task)
+    if delivery.topic is None:
+        return _loaded["task"].get(delivery.task)
+    found = _loaded[kind_of(delivery.topic)].get(delivery.task)
+    return None if found is None else found.for_topic(delivery.topic)
 
 
 def load(delivery: Delivery) -> Runnable:
     """Return what is to be run; raises what importing it raises, anew each time."""
-    return known(delivery) or load_path(delivery.task, kind_of(delivery.topic))
+    if found := known(delivery):
+        return found
+    found = load_path(delivery.task, kind_of(delivery.topic))
+    return found if delivery.topic is None else found.for_topic(delivery.topic)
 
 
 def load_path(path: str, kind: str) -> Runnable:
