@@ -20,13 +20,14 @@ import django
 from django.apps import apps
 from django.utils.module_loading import import_string
 
+from django_pgbus.worker import inheritance, programs
 from django_pgbus.worker.board import Board
 from django_pgbus.worker.console import log_to_stderr
 from django_pgbus.worker.ledger import Ledger
 from django_pgbus.worker.other_database import use_database
 from django_pgbus.worker.plan import ProcessPlan
 from django_pgbus.worker.reports import ReportReader, Reports
-from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.shutdown import STOP_SIGNALS, Level
 
 MAIN: Final = "django_pgbus.worker.process.main"
 TELL_STACKS: Final = signal.SIGUSR2
@@ -58,10 +59,11 @@ class Child:
         os.set_blocking(stacks.fileno(), False)
         self.reader = ReportReader(reader)
         self._board = Board.shared(_spawn, [capsule.threads for capsule in plan.capsules])
+        start_method = inheritance.chosen_start_method()
         # Not a daemon: the code of tasks may start processes of its own.
         self.process = _spawn.Process(
             target=run,
-            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._board),
+            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._board, start_method),
             name=name,
             daemon=False,
         )
@@ -148,6 +150,10 @@ class Child:
         self.process.join()
         self.process.close()
 
+    def end_programs(self, *, orderly: bool) -> None:
+        """End what its jobs started. After an `orderly` exit, programs that left its process group may go on."""
+        programs.end_programs(self.pid, None if orderly else programs.marker_of(self.id))
+
     def _signal(self, number: int) -> None:
         # The id is its own until we have collected its exit code, so this hits nobody else.
         if self.process.exitcode is None:
@@ -176,11 +182,14 @@ def run(
     stacks: Connection,
     name: str,
     board: Board,
+    start_method: str | None,
 ) -> None:
     """Begin, do the work, end: what runs in the child."""
-    # A group of its own: Ctrl-C in a terminal reaches the supervisor alone, and what jobs started is left to drain.
-    with contextlib.suppress(OSError):
-        os.setpgid(0, 0)
+    # In a process group of its own, Ctrl-C reaches only the supervisor, and what jobs started is left to drain.
+    programs.mark(programs.marker_of(worker))
+    programs.start_guard(programs.marker_of(worker))
+    inheritance.detach_from_terminal()
+    inheritance.forget_start_method()
     for ours in (reports, stacks):
         os.set_inheritable(ours.fileno(), False)
     faulthandler.enable()
@@ -190,11 +199,14 @@ def run(
     pipe.send(("state", {"state": "starting"}))
     if not apps.ready:
         django.setup()
+    inheritance.adopt_start_method(start_method)
+    inheritance.reset_signals_in_forks(STOP_SIGNALS, TELL_STACKS)
     use_database(plan.database)
     if plan.log_level is not None:
         log_to_stderr(plan.log_level)
     code = import_string(main)(plan, worker, supervisor, pipe, name)
     pipe.send(("leaving", code))
+    programs.announce_orderly_exit()
     leave(code)
 
 

@@ -22,6 +22,7 @@ from django_pgbus.worker.plan import ProcessPlan, WorkerPlan
 from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairer, Repairs
 from django_pgbus.worker.shutdown import Demands, Level, demands
 from django_pgbus.worker.watchdog import Watchdog
+from django_pgbus.worker.zombies import inherits_orphans, reap_orphans
 
 LONGEST_WAIT: Final = 1.0
 READ_EVERY: Final = 0.02  # reports are read in batches, however fast the jobs
@@ -86,6 +87,7 @@ class Supervisor:
         self._deadline: float | None = None  # when the next level is demanded
         self._leave_at: float | None = None
         self._some_failed = False
+        self._inherits_orphans = inherits_orphans()
         self._declared = False  # the subscriptions of this code, by one of the processes
 
     def run(self) -> int:
@@ -135,6 +137,8 @@ class Supervisor:
         for slot in self.slots:
             if slot.child is not None and (code := slot.child.ended()) is not None:
                 self._bury(slot, slot.child, code, now)
+        if self._inherits_orphans:
+            reap_orphans({child.pid for child in self._living()})
         if self._deadline is not None and now >= self._deadline and self._living():
             self._demand(Level(self.level + 1), now)
         for slot in self.slots:
@@ -212,8 +216,10 @@ class Supervisor:
         self._declared |= books.declared
         held = books.held()
         slot.child, slot.watchdog, slot.repair = None, None, None
+        orderly = not held and why in {Ending.DONE, Ending.RECYCLED}
+        child.end_programs(orderly=orderly)  # First, so that no program runs beside the next attempt of its job.
         # It may have ended between a claim and its report, and nobody reports ranges of streams.
-        if held or why not in {Ending.DONE, Ending.RECYCLED}:
+        if not orderly:
             slot.repair = Repair(ending=why, worker=child.id, held=held, timed_out=books.timed_out)
             self._repairs.submit(slot.repair)
         if self.plan.process.burst:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import time
 
 import pytest
@@ -83,9 +81,8 @@ def test_a_process_that_dies_while_something_it_started_lives_on_is_noticed_at_o
     until(lambda: not alive(child))
     began = time.monotonic()
     copy = int(value("SELECT event FROM process_test_runs WHERE event <> 'began'"))
-    assert alive(copy)
     until(lambda: is_archived(job.id))
     print(f"run again {time.monotonic() - began:.2f} s after the end of its process")
     assert time.monotonic() - began < 15
-    os.kill(copy, signal.SIGKILL)
+    assert not alive(copy)
     assert worker.stop() == 0

@@ -22,6 +22,7 @@ from django_pgbus.worker.ledger import Holding, TimedOut
 from django_pgbus.worker.plan import Capsule, WorkerPlan
 from django_pgbus.worker.shutdown import Demands, Level
 from django_pgbus.worker.supervisor import Supervisor
+from tests.processes.harness import alive
 
 from .test_plan import process_plan
 
@@ -94,7 +95,7 @@ class Running:
             WorkerPlan(process=plan, name="w", processes=processes),
             wishes=self.wishes,
             repairer=self.recorder,
-            main=f"tests.worker.children.{main}",
+            main=f"tests.worker.{main}" if "." in main else f"tests.worker.children.{main}",
         )
         self.code = None
         self.thread = threading.Thread(target=self._run, name="supervisor")
@@ -528,7 +529,7 @@ def test_a_death_is_noticed_although_its_descriptors_live_on(tmp_path):
     with a_process(tmp_path, "leaves_a_process", str(place)) as process:
         pid = process.stdout.readline().split()[1]
         assert process.stdout.readline() == f"ended {pid} died\n"
-        os.kill(int(place.read_text()), signal.SIGKILL)
+        assert not alive(int(place.read_text()))
         process.send_signal(signal.SIGKILL)
 
 

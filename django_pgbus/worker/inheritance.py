@@ -1,0 +1,76 @@
+"""Keep the set-up of a worker process out of the processes that its jobs start, so they behave as in `manage.py shell`."""
+
+from __future__ import annotations
+
+import contextlib
+import faulthandler
+import fcntl
+import multiprocessing
+import os
+import signal
+import termios
+import threading
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
+
+
+def detach_from_terminal() -> None:
+    """
+    Give up the controlling terminal, and read standard input from /dev/null.
+
+    A worker process is in a background process group. The terminal would suspend the whole group as soon as one program
+    read from it or changed its mode.
+    """
+    with contextlib.suppress(OSError), Path("/dev/tty").open("rb", buffering=0) as terminal:
+        fcntl.ioctl(terminal, termios.TIOCNOTTY)
+    null = os.open(os.devnull, os.O_RDONLY)
+    os.dup2(null, 0)
+    os.set_inheritable(0, True)
+    if null:
+        os.close(null)
+
+
+@cache
+def chosen_start_method() -> str | None:
+    """Return the start method that the project has set. Cached, because starting a process sets the default one."""
+    return multiprocessing.get_start_method(allow_none=True)
+
+
+def forget_start_method() -> None:
+    """Undo `spawn`, which multiprocessing makes the default in a process that it has spawned."""
+    multiprocessing.set_start_method(None, force=True)
+
+
+def adopt_start_method(chosen: str | None) -> None:
+    """Use the supervisor's start method, unless loading the project has set one here."""
+    if multiprocessing.get_start_method(allow_none=True) is None:
+        multiprocessing.set_start_method(chosen, force=True)
+
+
+def reset_signals_in_forks(numbers: Iterable[signal.Signals], dumps_stacks: signal.Signals) -> None:
+    """
+    Give forked processes the handlers that these signals have now; call it before the worker installs its own.
+
+    Otherwise `Pool.terminate()` would wait forever for processes that take SIGTERM as a request to drain. The signals
+    are blocked during the fork, because Python discards one that arrives before the handlers are reset.
+    """
+    handlers = {number: signal.getsignal(number) for number in numbers}
+    forking = threading.local()
+
+    def block() -> None:
+        forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, handlers)
+
+    def unblock() -> None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, forking.mask)
+
+    def reset() -> None:
+        if handlers:
+            faulthandler.unregister(dumps_stacks)
+            signal.set_wakeup_fd(-1)
+        while handlers:  # Emptied, so that a fork of this fork keeps the handlers that the task installs.
+            number, handler = handlers.popitem()
+            signal.signal(number, signal.SIG_DFL if handler is None else handler)
+        unblock()
+
+    os.register_at_fork(before=block, after_in_parent=unblock, after_in_child=reset)

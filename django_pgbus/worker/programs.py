@@ -1,0 +1,106 @@
+"""
+End the programs that the jobs of a worker process started, once that process has ended.
+
+A worker process leads a process group, which its programs inherit. A program that leaves the group is recognised
+by a marker: a unique value of RLIMIT_LOCKS. Linux does not enforce that limit, and unlike an environment variable it
+survives `env={}` and programs that overwrite their process title. Without /proc, only the process group is ended.
+
+This module imports only the standard library, because the guard (see `start_guard`) runs it as a script.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import resource
+import signal
+import subprocess
+import sys
+import time
+import uuid
+from pathlib import Path
+from typing import Final
+
+RLIMIT_LOCKS: Final = 10  # The resource module has no name for it.
+EXIT_WAIT: Final = 1.0  # seconds; a killed program that takes longer is stuck in the kernel and runs no more code
+ORDERLY: Final = "orderly"
+GUARD: Final = """exec 3<&0; (trap '' HUP INT QUIT TERM; read -r how <&3; exec "$@" "$how") &"""
+
+_guard_pipe: list[int] = []
+
+
+def marker_of(worker: uuid.UUID) -> int:
+    """Return the marker of a worker process; it is far above any real limit."""
+    return (1 << 61) | (worker.int & ((1 << 60) - 1))
+
+
+def mark(marker: int) -> None:
+    """Give this process, and all that it starts, a new process group and the marker."""
+    with contextlib.suppress(OSError):
+        os.setpgid(0, 0)
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError, ValueError):
+            resource.setrlimit(RLIMIT_LOCKS, (marker, resource.getrlimit(RLIMIT_LOCKS)[1]))
+
+
+def start_guard(marker: int) -> None:
+    """
+    Start a shell that waits for this process to end and then ends its programs, in case the supervisor is gone too.
+
+    The shell is not a child of this process, so `os.wait()` in a task does not see it. Without a shell there is no guard.
+    """
+    reader, writer = os.pipe()
+    script = [sys.executable, "-I", "-S", __file__, str(os.getpid()), str(marker)]
+    with contextlib.suppress(OSError):
+        subprocess.run(
+            ["/bin/sh", "-c", GUARD, "pgbus-guard", *script],
+            stdin=reader,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            check=False,
+        )
+    os.close(reader)
+    _guard_pipe.append(writer)
+    os.register_at_fork(after_in_child=_close_guard_pipe)
+
+
+def announce_orderly_exit() -> None:
+    """Tell the guard that no job is unfinished. It still waits for the exit, because no newline is sent."""
+    for writer in _guard_pipe:
+        with contextlib.suppress(OSError):
+            os.write(writer, ORDERLY.encode())
+
+
+def end_programs(group: int, marker: int | None) -> None:
+    """Kill the processes that are in the process group or carry the marker, and wait until they have exited."""
+    deadline = time.monotonic() + EXIT_WAIT
+    while _kill_all(group, marker) and time.monotonic() < deadline:  # Look again: one may have forked meanwhile.
+        time.sleep(0.002)
+    with contextlib.suppress(OSError):
+        os.killpg(group, signal.SIGKILL)
+
+
+def _kill_all(group: int, marker: int | None) -> bool:
+    """Send SIGKILL to each matching process; return whether any of them was still running."""
+    running = False
+    for folder in Path("/proc").glob("[0-9]*"):
+        pid = int(folder.name)
+        with contextlib.suppress(OSError, ValueError):  # It has just exited, or belongs to another user.
+            state, _, its_group, *_ = (folder / "stat").read_bytes().rpartition(b")")[2].split()
+            if pid != os.getpid() and (int(its_group) == group or _carries(folder, marker)):
+                os.kill(pid, signal.SIGKILL)  # Also a zombie: its other threads may still run.
+                running |= state not in {b"Z", b"X"}
+    return running
+
+
+def _carries(folder: Path, marker: int | None) -> bool:
+    return marker is not None and b" %d " % marker in (folder / "limits").read_bytes()
+
+
+def _close_guard_pipe() -> None:
+    while _guard_pipe:
+        os.close(_guard_pipe.pop())
+
+
+if __name__ == "__main__":
+    end_programs(int(sys.argv[1]), None if sys.argv[3] == ORDERLY else int(sys.argv[2]))
