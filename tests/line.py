@@ -33,7 +33,10 @@ ERROR = '{"exception": "builtins.ValueError", "traceback": "no", "worker": "w", 
 
 # Commits, and is undone by emptying our tables only: a tenth of the time that all tables of all apps take.
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
-UP_SINCE = "pg_postmaster_start_time()"
+UP_SINCE = "pg_postmaster_start_time() +"  # Without the sum it identifies the server, and must not move.
+# The guards that tell a delivery from a later one.
+SAME_OUTCOME = "(message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))"
+SAME_HELD = "(message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))"
 MODULES: dict[str, Any] = {
     "queues": sql,
     "concurrency": concurrency_sql,
@@ -54,7 +57,7 @@ def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
     """Let the statements of the line believe that PostgreSQL was started so long ago."""
-    since = f"(statement_timestamp() - interval '{ago}')"
+    since = f"(statement_timestamp() - interval '{ago}') +"
     for component, module in MODULES.items():
         for name, statement in list(vars(module).items()):
             if isinstance(statement, Statement) and UP_SINCE in statement.sql:

@@ -22,6 +22,7 @@ class Park:
 
     id: int
     delivery: int
+    claimed_at: int
     waits_for: Literal["semaphore", "key"]
     key: str
     semaphore: str | None
@@ -49,6 +50,7 @@ def park(parks: Iterable[Park]) -> dict[int, Gone]:
     gone = sql.PARK.tuples(
         ids=[one.id for one in rows],
         deliveries=[one.delivery for one in rows],
+        claimed_at=[one.claimed_at for one in rows],
         waits_for=[one.waits_for for one in rows],
         keys=[one.key for one in rows],
         semaphores=[one.semaphore for one in rows],

@@ -16,7 +16,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.patience import all_or_each
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, token_arrays
 
 BATCH: Final = 500  # keys of one promotion
 AT_ONCE: Final = 100  # tasks of one key in one promotion
@@ -230,11 +230,7 @@ def renew_leases(deliveries: Sequence[Delivery]) -> None:
     """Renew the slots of messages whose lease a beat has just renewed. Locks: semaphore_slots (skipping)."""
     tasks = [delivery for delivery in deliveries if delivery.event is None]  # Copies of events have none.
     if tasks:
-        sql.RENEW.count(
-            ids=[delivery.id for delivery in tasks],
-            deliveries=[delivery.delivery for delivery in tasks],
-            least=least_duration(),
-        )
+        sql.RENEW.count(**token_arrays(tasks), least=least_duration())
 
 
 heartbeat.on_renewed.append(renew_leases)

@@ -261,11 +261,12 @@ PARK = Statement(
     WITH mine AS (
         SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped
         FROM pgbus_messages AS message
-        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(waits_for)s::text[], %(keys)s::text[],
-                    %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[], %(dropped)s::text[])
-             AS held (id, delivery, waits_for, key, semaphore, due_in, raised, dropped) ON held.id = message.id
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
+                    %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
+                    %(dropped)s::text[])
+             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped) ON held.id = message.id
         WHERE message.id = ANY (%(ids)s::bigint[])
-          AND message.delivery = held.delivery
+          AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
         ORDER BY message.id
         FOR UPDATE OF message
@@ -459,10 +460,11 @@ RENEW = Statement(
     sql="""
     WITH mine AS (
         SELECT slot.message_id
-        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS held (id, delivery)
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at)
         JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
         JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
-        WHERE message.delivery = held.delivery
+        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
           AND message.leased_until > statement_timestamp()
           AND num_nonnulls(slot.leased_until) = 1 -- IS NOT NULL would offer the index of all that are leased
         FOR NO KEY UPDATE OF slot SKIP LOCKED

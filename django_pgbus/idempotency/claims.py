@@ -13,7 +13,7 @@ from uuid import UUID
 from django_pgbus.conf import get_settings
 from django_pgbus.idempotency import sql
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, token_arrays
 
 Key = tuple[UUID, str]  # event, handler
 
@@ -135,8 +135,8 @@ def stamp(deliveries: Sequence[Delivery]) -> None:
 
     What has ended is left alone: a beat never arms again what is about to be settled.
     """
-    if running := [(d.id, d.delivery) for d in deliveries if d.event is not None and not d.ended]:
-        sql.STAMP.count(**_pairs(running), lease=_lease())
+    if running := [d for d in deliveries if d.event is not None and not d.ended]:
+        sql.STAMP.count(**token_arrays(running), lease=_lease())
 
 
 heartbeat.on_renewed.append(stamp)

@@ -96,10 +96,20 @@ STAMP = Statement(
     sql="""
     WITH mine AS (
         SELECT claim.event_id, claim.handler
-        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS held (id, delivery)
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at)
         JOIN pgbus_processed_events AS claim ON claim.message_id = held.id AND claim.delivery = held.delivery
         WHERE claim.message_id = ANY (%(ids)s::bigint[])
           AND claim.completed_at IS NULL
+          -- The server may have changed since the message was renewed, and have issued its id and number again.
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS message
+              WHERE message.id = held.id
+                AND message.delivery = held.delivery
+                AND message.claimed_at <> to_timestamp(held.claimed_at / 1e6)
+              OFFSET 0
+          )
         FOR NO KEY UPDATE OF claim SKIP LOCKED
     )
     UPDATE pgbus_processed_events AS claim

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from django_pgbus.queues import sql
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, token_arrays
 
 # What else must be renewed for deliveries that are constrained, each called with those just renewed.
 on_renewed: list[Callable[[Sequence[Delivery]], None]] = []
@@ -83,8 +83,7 @@ def renew(held: Held, lease: float) -> Beat:
     sent = time.monotonic()
     renewed = dict(
         sql.RENEW.tuples(
-            ids=[d.id for d in deliveries],
-            deliveries=[d.delivery for d in deliveries],
+            **token_arrays(deliveries),
             started=[d.started for d in deliveries],
             lease=f"{lease} seconds",
         )
@@ -105,11 +104,11 @@ def renew(held: Held, lease: float) -> Beat:
         else:
             missing.append(delivery)
     if missing:
-        now = {id: (number, leased) for id, number, leased in sql.LEASES.tuples(ids=[d.id for d in missing])}
+        now = set(sql.LEASES.tuples(ids=[d.id for d in missing]))
         for delivery in missing:
             # Settled here meanwhile: its end is known, and nobody superseded it.
             if (
-                now.get(delivery.id) != (delivery.delivery, True)
+                (*delivery.token, True) not in now
                 and held.has(delivery)
                 and not (delivery.superseded or delivery.ended)
             ):

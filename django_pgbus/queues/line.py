@@ -128,6 +128,7 @@ class Line:
                 event,
                 topic,
                 waited,
+                claimed_at,
             ) = row
             level = names[(queue, priority, suspect)]  # type: ignore[index]
             self.floors[level].note_claimed(began, position)
@@ -144,6 +145,7 @@ class Line:
                     errors=errors,
                     enqueued_at=moment(at),
                     confirmed_at=began,
+                    claimed_at=claimed_at,
                     lease=lease,
                     constraints=constraints,
                     batch=batch,

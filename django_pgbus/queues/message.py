@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
+
+from django_pgbus.postgres.arrays import numbers
+
+# Identifies one delivery: id, delivery number, and the time of the claim in microseconds since 1970. The first two are
+# not enough, because a standby that lagged behind issues them again after a failover.
+Token = tuple[int, int, int]
 
 
 class Level(NamedTuple):
@@ -39,6 +46,7 @@ class Delivery:
     errors: str | None = field(repr=False)
     enqueued_at: datetime
     confirmed_at: float
+    claimed_at: int = 0  # by the database's clock, in microseconds since 1970
     lease: float = float("inf")
     constraints: str | None = None  # what must hold while it runs, as the components of the task wrote it
     batch: int | None = None  # that counts it when it ends
@@ -58,6 +66,20 @@ class Delivery:
         """Return the name of its queue."""
         return self.level.queue
 
+    @property
+    def token(self) -> Token:
+        """Return what a renewal or settlement must match."""
+        return self.id, self.delivery, self.claimed_at
+
     def may_be_taken_over(self, now: float) -> bool:
         """Return whether it is superseded, or was not confirmed for a lease: it must not start any more."""
         return self.superseded or now - self.confirmed_at > self.lease
+
+
+def token_arrays(deliveries: Sequence[Delivery]) -> dict[str, str]:
+    """Return the tokens of these deliveries as the parameters of a statement."""
+    return {
+        "ids": numbers([d.id for d in deliveries]),
+        "deliveries": numbers([d.delivery for d in deliveries]),
+        "claimed_at": numbers([d.claimed_at for d in deliveries]),
+    }

@@ -12,6 +12,7 @@ from uuid import UUID
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.postgres.arrays import texts
 from django_pgbus.queues import sql
+from django_pgbus.queues.message import Token
 
 MAX_NAME: Final = 200
 FRONT: Final = 5_000  # rows of a level in which to look for what a process holds
@@ -82,8 +83,8 @@ def send_later(
     )
 
 
-def held_by(worker: UUID) -> list[tuple[int, int]]:
-    """Return (id, delivery) of what this process holds among the first of each level; the rest waits for its lease."""
+def held_by(worker: UUID) -> list[Token]:
+    """Return the tokens of what this process holds among the first of each level; the rest waits for its lease."""
     return sql.HELD_BY.tuples(worker=worker, limit=FRONT)
 
 

@@ -5,6 +5,9 @@ Who waits for whom: claims, movers, looks and beats skip what is locked and wait
 beat or a claim on the same row, each one short statement. Nothing here waits for a caller's transaction, but for
 the person who discards a job in one.
 
+A worker names its delivery by id, delivery number and `claimed_at` (see `Token` in message.py). The time travels as
+microseconds since 1970, which a float8 holds exactly.
+
 `= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
@@ -167,7 +170,8 @@ CLAIM = Statement(
               message.attempts, message.task, message.backend, message.payload::text, message.errors::text,
               (extract(epoch FROM message.enqueued_at) * 1000000)::bigint AS enqueued_at,
               message.constraints::text, message.batch_id, message.event_id, message.topic,
-              extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited
+              extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited,
+              (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at
     """,
     locks=("messages",),
 )
@@ -301,9 +305,10 @@ RENEW = Statement(
     sql="""
     WITH mine AS (
         SELECT message.id, held.started
-        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(started)s::boolean[]) AS held (id, delivery, started)
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(started)s::boolean[])
+             AS held (id, delivery, claimed_at, started)
         JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
-        WHERE message.delivery = held.delivery
+        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
           AND (message.leased_until > statement_timestamp()
                OR (message.leased_until IS NOT NULL
                    AND statement_timestamp() < pg_postmaster_start_time() + %(lease)s::interval))
@@ -321,25 +326,27 @@ RENEW = Statement(
 
 LEASES = Statement(
     sql="""
-    SELECT message.id, message.delivery, message.leased_until IS NOT NULL AS leased
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
+           message.leased_until IS NOT NULL AS leased
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
     """
 )
 
-# Which of these deliveries are still leased under their number. With `patience` nothing in this transaction waits longer
+# Which of these deliveries are still leased, by their index. With `patience` nothing in this transaction waits longer
 # for a lock: it is set before the first row comes out, and with it before the first is locked.
 LOCK_LEASED = Statement(
     sql="""
     WITH patience AS MATERIALIZED (
         SELECT set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
     )
-    SELECT message.id
+    SELECT held.nth - 1 AS index
     FROM patience
     CROSS JOIN pgbus_messages AS message
-    JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS held (id, delivery) ON held.id = message.id
+    JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+         WITH ORDINALITY AS held (id, delivery, claimed_at, nth) ON held.id = message.id
     WHERE message.id = ANY (%(ids)s::bigint[])
-      AND message.delivery = held.delivery
+      AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
       AND message.leased_until IS NOT NULL
     ORDER BY message.id
     FOR UPDATE OF message
@@ -373,16 +380,16 @@ LEASE_STATES = Statement(
 # --- out of the line ----------------------------------------------------------------------------------
 
 # Rows of the array come sorted by id and the rows are found through the index on id: locked in ascending order.
-# The delivery number fences; NULL in leased_until means that somebody released it.
+# The delivery number and the time of the claim fence; NULL in leased_until means that somebody released it.
 SUCCEED = Statement(
     sql="""
     WITH done AS (
         DELETE FROM pgbus_messages AS message
-        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(results)s::text[],
+        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(results)s::text[],
                      %(ran_for)s::float8[], %(ended_ago)s::float8[])
-              AS outcome (id, delivery, result, ran_for, ended_ago)
+              AS outcome (id, delivery, claimed_at, result, ran_for, ended_ago)
         WHERE message.id = ANY (ARRAY[outcome.id])
-          AND message.delivery = outcome.delivery
+          AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.attempts, message.errors,
@@ -410,11 +417,11 @@ PUT_OFF = Statement(
     sql="""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
-        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(delays)s::float8[], %(reasons)s::text[],
-                     %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
-              AS outcome (id, delivery, delay, reason, error, ran_for, ended_ago)
+        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(delays)s::float8[],
+                     %(reasons)s::text[], %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
+              AS outcome (id, delivery, claimed_at, delay, reason, error, ran_for, ended_ago)
         WHERE message.id = ANY (ARRAY[outcome.id])
-          AND message.delivery = outcome.delivery
+          AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.constraints, message.batch_id,
@@ -460,11 +467,11 @@ GIVE_UP = Statement(
     sql="""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
-        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(reasons)s::text[], %(not_run)s::int[],
-                     %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
-              AS outcome (id, delivery, reason, not_run, error, ran_for, ended_ago)
+        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(reasons)s::text[],
+                     %(not_run)s::int[], %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
+              AS outcome (id, delivery, claimed_at, reason, not_run, error, ran_for, ended_ago)
         WHERE message.id = ANY (ARRAY[outcome.id])
-          AND message.delivery = outcome.delivery
+          AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.constraints, message.batch_id,
@@ -534,35 +541,42 @@ SKIP = Statement(
 
 # Where a settlement whose reply was lost may already have put the message. One that was put off may be in the line
 # again by now, or even with its next delivery: one that was lost or handed back would be a suspect, or a number ahead.
+# `enqueued_at` tells the job from another one that got its id after a failover.
 SETTLED = Statement(
     sql="""
-    SELECT id, delivery FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
-    UNION ALL
-    SELECT id, delivery FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
-    UNION ALL
-    SELECT id, delivery FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
-    UNION ALL
-    SELECT id, delivery FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
-    UNION ALL
-    SELECT id, delivery - CASE WHEN leased_until IS NULL THEN 0 ELSE 1 END
-    FROM pgbus_messages
-    WHERE id = ANY (%(ids)s::bigint[])
-      AND suspect IS NOT TRUE -- NOT suspect would offer the index of the line
+    SELECT id, delivery, (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at
+    FROM (
+        SELECT id, delivery, enqueued_at FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery, enqueued_at FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery, enqueued_at FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery, enqueued_at FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, delivery - CASE WHEN leased_until IS NULL THEN 0 ELSE 1 END, enqueued_at
+        FROM pgbus_messages
+        WHERE id = ANY (%(ids)s::bigint[])
+          AND suspect IS NOT TRUE -- NOT suspect would offer the index of the line
+    ) AS stored
     """
 )
 
 # --- back into the line -------------------------------------------------------------------------------
 
 # A delivery that ended without an outcome: handed back (no attempt counted), or lost with its process (suspect).
+# `claimed_at` is NULL where the caller has read and locked the row in this transaction.
 RETURN_TO_LINE = Statement(
     sql="""
     WITH mine AS (
         SELECT message.id, held.counted, held.suspect
         FROM pgbus_messages AS message
-        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(counted)s::boolean[], %(suspects)s::boolean[])
-             AS held (id, delivery, counted, suspect) ON held.id = message.id
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(counted)s::boolean[],
+                    %(suspects)s::boolean[])
+             AS held (id, delivery, claimed_at, counted, suspect) ON held.id = message.id
         WHERE message.id = ANY (%(ids)s::bigint[])
           AND message.delivery = held.delivery
+          AND (held.claimed_at IS NULL OR message.claimed_at = to_timestamp(held.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
           AND NOT message.discard_requested
         ORDER BY message.id
@@ -601,7 +615,7 @@ RETURN_TO_LINE = Statement(
 # whoever works takes the lowest positions, so what is leased stands in front.
 HELD_BY = Statement(
     sql="""
-    SELECT front.id, front.delivery
+    SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
     FROM (
         SELECT queue, priority, suspect
         FROM pgbus_levels
@@ -609,7 +623,7 @@ HELD_BY = Statement(
         LIMIT 1000
     ) AS level
     CROSS JOIN LATERAL (
-        SELECT message.id, message.delivery, message.worker, message.leased_until
+        SELECT message.id, message.delivery, message.claimed_at, message.worker, message.leased_until
         FROM pgbus_messages AS message
         WHERE message.queue = level.queue
           AND message.priority = level.priority
@@ -680,9 +694,11 @@ SETTLE_MARKED = Statement(
     WITH mine AS (
         SELECT message.id
         FROM pgbus_messages AS message
-        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS held (id, delivery) ON held.id = message.id
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at) ON held.id = message.id
         WHERE message.id = ANY (%(ids)s::bigint[])
           AND message.discard_requested
+          AND (held.claimed_at IS NULL OR message.claimed_at = to_timestamp(held.claimed_at / 1e6))
           AND (message.delivery = held.delivery
                OR (held.delivery IS NULL
                    AND message.leased_until < statement_timestamp()
@@ -783,7 +799,7 @@ MARK_DISCARD = Statement(
 # What a worker has, as a person saw it: not what was claimed since, nor what is being discarded.
 RUNNING_AS_SEEN = Statement(
     sql="""
-    SELECT message.id, message.delivery
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
       AND message.leased_until IS NOT NULL

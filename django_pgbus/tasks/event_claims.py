@@ -25,7 +25,7 @@ from django_pgbus.conf import database
 from django_pgbus.idempotency import claims as verbs
 from django_pgbus.idempotency.claims import Claim, Key, completed, key_of
 from django_pgbus.queues import sql
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.outcomes import PickedUp
 
@@ -68,17 +68,17 @@ def look(deliveries: Sequence[Delivery]) -> dict[Key, Claim]:
     return verbs.look(key for delivery in deliveries if (key := key_of(delivery)) not in completed)
 
 
-def decide(deliveries: Sequence[Delivery], leased: Collection[int], known: Mapping[Key, Claim]) -> Decided:
+def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, Claim]) -> Decided:
     """
-    Claim what can be claimed, settle what is skipped, put off what waits; the messages `leased` are locked.
+    Claim what can be claimed, settle what is skipped, put off what waits; the messages of `leased` are locked.
 
     Locks: processed_events, and again messages.
     """
     decided = Decided()
-    decided.picked.lost += [delivery for delivery in deliveries if delivery.id not in leased]
+    decided.picked.lost += [delivery for delivery in deliveries if delivery not in leased]
     left = []
     for delivery in deliveries:
-        if delivery.id in leased:
+        if delivery in leased:
             if key_of(delivery) in completed:
                 decided.skipped.append((delivery, "cached", None))
             else:
@@ -133,8 +133,7 @@ def _store(decided: Decided) -> None:
         verbs.count_skipped((reason, delivery.task) for delivery, reason, _ in skipped)
     if waiting := sorted(decided.waiting, key=lambda one: one[0].id):
         sql.PUT_OFF.tuples(
-            ids=[delivery.id for delivery, _ in waiting],
-            deliveries=[delivery.delivery for delivery, _ in waiting],
+            **token_arrays([delivery for delivery, _ in waiting]),
             delays=[delay for _, delay in waiting],
             reasons=["owned"] * len(waiting),
             errors=[None] * len(waiting),

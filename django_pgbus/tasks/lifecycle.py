@@ -2,8 +2,8 @@
 Every way a task enters, moves in or leaves the system.
 
 One function is one transition and one transaction; inside a caller's `atomic()` it is part of the caller's. What
-each row locks stands in its `Locks:` line, in the order of `postgres/locks.py`. A transition names the message and
-its delivery; one that finds the delivery superseded changes nothing and says so.
+each row locks stands in its `Locks:` line, in the order of `postgres/locks.py`. A transition names the delivery by
+its `Token`; one that finds the delivery superseded changes nothing and says so.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import datetime
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 from uuid import UUID
 
 from django.db import connections, transaction
@@ -25,13 +25,13 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.idempotency import claims
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import hook_of
-from django_pgbus.postgres.arrays import numbers, seconds, texts
+from django_pgbus.postgres.arrays import seconds, texts
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.moments import moment
 from django_pgbus.postgres.patience import all_or_each, wait_at_most
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.line import Line
-from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.queues.message import Delivery, Level, Token, token_arrays
 from django_pgbus.tasks import batch_ends, constraints, event_claims
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.entrance import Entrance, Entrant
@@ -58,6 +58,16 @@ DISCARDS: Final = 500  # parked tasks in one transaction
 WAITERS: Final = 100  # tried for one free key; the sweep goes on
 
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
+
+
+class _Returning(NamedTuple):
+    """A delivery that goes back into the line; `claimed_at` is None if this transaction has read and locked its row."""
+
+    id: int
+    delivery: int
+    claimed_at: int | None = None
+    counted: bool = False
+    suspect: bool = False
 
 
 # --- enter --------------------------------------------------------------------------------------------
@@ -316,8 +326,8 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
 
 
 def _take_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
-    bound = {delivery.id: constraints.readable(delivery.constraints) for delivery in deliveries}
-    needed = {d.id: key for d in deliveries if (key := bound[d.id].while_executing)}
+    bound = {delivery: constraints.readable(delivery.constraints) for delivery in deliveries}
+    needed = {d: key for d in deliveries if (key := bound[d].while_executing)}
     if needed:
         _take_over(sorted({key.key for key in needed.values()}))
     picked = PickedUp()
@@ -326,7 +336,7 @@ def _take_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     if picked.parked:
         signals.jobs_parked.send_robust(sender=None, count=len(picked.parked))
     for delivery in picked.dropped:
-        key = needed[delivery.id]
+        key = needed[delivery]
         signals.job_not_unique.send_robust(
             sender=None, task=delivery.task, key=key.name or key.key, holder=None, policy=key.on_conflict
         )
@@ -341,8 +351,7 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
         return _fenced_out(holders)
 
     def decide(some: Sequence[Delivery], wait: str | None) -> event_claims.Decided:
-        leased = {id for (id,) in sql.LOCK_LEASED.tuples(**_pairs([(d.id, d.delivery) for d in some]), patience=wait)}
-        return event_claims.decide(some, leased, known)
+        return event_claims.decide(some, _lock_leased(some, wait), known)
 
     if silent := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
         list(all_or_each(silent, fence_out))  # One whose claim is locked stays the holder: it is not taken over now.
@@ -350,6 +359,11 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
     for some, decided in all_or_each(deliveries, decide):
         picked.add(PickedUp(contested=list(some)) if decided is None else decided.announced())
     return picked
+
+
+def _lock_leased(deliveries: Sequence[Delivery], patience: str | None) -> set[Delivery]:
+    """Return the deliveries that still hold their lease; two of `deliveries` may share an id. Locks: messages."""
+    return {deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), patience=patience)}
 
 
 def _picked_up(picked: PickedUp, semaphores: set[str], unique_keys: set[str], batches: set[int]) -> PickedUp:
@@ -361,25 +375,24 @@ def _picked_up(picked: PickedUp, semaphores: set[str], unique_keys: set[str], ba
 
 
 def _take_both(
-    deliveries: Sequence[Delivery], bound: dict[int, Constraints], patience: str | None
+    deliveries: Sequence[Delivery], bound: dict[Delivery, Constraints], patience: str | None
 ) -> tuple[PickedUp, set[str], set[str], set[int]]:
     picked = PickedUp()
-    pairs = _pairs([(delivery.id, delivery.delivery) for delivery in deliveries])
-    leased = {id for (id,) in sql.LOCK_LEASED.tuples(**pairs, patience=patience)}
-    limited = {id: limit for id in leased if (limit := bound[id].limit)}
+    leased = _lock_leased(deliveries, patience)
+    limited = {delivery.id for delivery in leased if bound[delivery].limit}
     placed = slots.start_leases(sorted(limited))
     wanted = [
         Wanted(key.key, key.name, d.id, d.delivery, d.queue)
         for d in deliveries
-        if d.id in leased and (key := bound[d.id].while_executing) and (d.id not in limited or d.id in placed)
+        if d in leased and (key := bound[d].while_executing) and (d.id not in limited or d.id in placed)
     ]
     has_key = keys.take(wanted)
     waits_for_key = {want.message: want.key for want in wanted if want.message not in has_key}
     semaphores = set(slots.free(sorted(waits_for_key.keys() & placed)))
     parks = []
     for delivery in deliveries:
-        limit, key = bound[delivery.id].limit, bound[delivery.id].while_executing
-        if delivery.id not in leased:
+        limit, key = bound[delivery].limit, bound[delivery].while_executing
+        if delivery not in leased:
             picked.lost.append(delivery)
         elif delivery.id in waits_for_key and key is not None:
             drops = key.on_conflict != "reject"
@@ -411,6 +424,7 @@ def _park(
     return Park(
         id=delivery.id,
         delivery=delivery.delivery,
+        claimed_at=delivery.claimed_at,
         waits_for=waits_for,
         key=key,
         semaphore=limit.key if limit else None,
@@ -463,15 +477,16 @@ def run_now(ids: Iterable[int]) -> RunNow:
     return RunNow(in_line=in_line, parked=frozenset(candidates), left=asked - in_line - candidates)
 
 
-def hand_back(pairs: Iterable[tuple[int, int]], *, even_running: bool = False) -> list[int]:
+def hand_back(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool = False) -> list[int]:
     """
-    Put (id, delivery) back into the line, no attempt counted, and return those that were still held.
+    Put deliveries back into the line, no attempt counted, and return the ids of those that were still held.
 
     Only for deliveries that are not running, or no longer; or else with `even_running`: then their claims of events stay
     with them for as long as a lease lasts, so that no second run begins beside the first before that one was told.
+    An (id, delivery) without the time of its claim matches any claim with that number, so workers always pass a `Token`.
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
-    return _return(sorted((id, delivery, False, False) for id, delivery in pairs), keeps_claims=even_running)
+    return _return([_Returning(*token) for token in tokens], keeps_claims=even_running)
 
 
 def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
@@ -485,7 +500,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], li
     def transition(some: Sequence[Delivery], wait: str | None) -> tuple[list[int], list[Delivery]]:
         wait_at_most(wait)
         locked = _contested(some)
-        return hand_back([(d.id, d.delivery) for d in some if d not in locked]), list(locked)
+        return hand_back([d.token for d in some if d not in locked]), list(locked)
 
     each = [done or ([], list(some)) for some, done in all_or_each(deliveries, transition)]
     return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
@@ -494,7 +509,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], li
 def _contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
     """Return the deliveries, still leased, whose message another transaction has locked. Locks: messages (skipping)."""
     leases = set(sql.LEASES.tuples(ids=[d.id for d in deliveries]))
-    mine = [d for d in deliveries if (d.id, d.delivery, True) in leases]
+    mine = [d for d in deliveries if (*d.token, True) in leases]
     quiet = {id for (id,) in sql.LOCK_QUIET.tuples(ids=[d.id for d in mine])}
     return {d for d in mine if d.id not in quiet}
 
@@ -509,7 +524,7 @@ def hand_back_running(ids: Iterable[int], seen_at: datetime | None = None) -> li
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
     rows = retrying(lambda: sql.RUNNING_AS_SEEN.rows(ids=sorted(set(ids)), seen_at=seen_at))
-    return hand_back([(row.id, row.delivery) for row in rows], even_running=True)
+    return hand_back([(row.id, row.delivery, row.claimed_at) for row in rows], even_running=True)
 
 
 def reap(held: Iterable[HeldMessage]) -> list[int]:
@@ -523,7 +538,16 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
     held = sorted(held, key=lambda message: message.id)
     culprits = _culprits(held)
     return _return(
-        [(m.id, m.delivery, m.started and (not culprits or m.id in culprits), m.running is not False) for m in held]
+        [
+            _Returning(
+                m.id,
+                m.delivery,
+                m.claimed_at,
+                counted=m.started and (not culprits or m.id in culprits),
+                suspect=m.running is not False,
+            )
+            for m in held
+        ]
     )
 
 
@@ -531,24 +555,21 @@ def _culprits(held: Iterable[HeldMessage]) -> set[int]:
     return {message.id for message in held if message.suspect and message.started and message.running is not False}
 
 
-def _return(
-    rows: Sequence[tuple[int, int, bool, bool]], lost: str = queue.LOST, *, keeps_claims: bool = False
-) -> list[int]:
+def _return(rows: Sequence[_Returning], lost: str = queue.LOST, *, keeps_claims: bool = False) -> list[int]:
     if not rows:
         return []
 
     def transition() -> list[Any]:
         with transaction.atomic(using=database()):
             returned = sql.RETURN_TO_LINE.rows(
-                ids=[id for id, *_ in rows],
-                deliveries=[delivery for _, delivery, *_ in rows],
-                counted=[counted for _, _, counted, _ in rows],
-                suspects=[suspect for *_, suspect in rows],
+                **_arrays(rows),
+                counted=[row.counted for row in rows],
+                suspects=[row.suspect for row in rows],
                 lost=lost,
             )
             there = {row.id for row in returned}
-            rest = [(id, delivery) for id, delivery, *_ in rows if id not in there]
-            marked = sql.SETTLE_MARKED.rows(**_pairs(rest), lease="0 seconds") if rest else []
+            rest = [row for row in rows if row.id not in there]
+            marked = sql.SETTLE_MARKED.rows(**_arrays(rest), lease="0 seconds") if rest else []
             claimed = {row.id for row in (*returned, *marked) if row.event_id is not None and row.constrained}
             settled(
                 [row.id for row in marked if row.constrained and row.event_id is None],
@@ -576,8 +597,11 @@ def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
         with transaction.atomic(using=database()):
             released = sql.RELEASE_LAPSED.rows(ids=wanted, lease=f"{lease} seconds", lost=queue.LOST)
             there = {row.id for row in released}
-            if rest := [(id, None) for id in wanted if id not in there]:
-                marked = sql.SETTLE_MARKED.rows(**_pairs(rest), lease=f"{lease} seconds")
+            if rest := [id for id in wanted if id not in there]:
+                unknown = [None] * len(rest)
+                marked = sql.SETTLE_MARKED.rows(
+                    ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
+                )
                 settled(
                     [row.id for row in marked if row.constrained and row.event_id is None],
                     failed=[row.batch_id for row in marked],
@@ -590,8 +614,12 @@ def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
     return [row.id for row in released]
 
 
-def _pairs(pairs: Sequence[tuple[int, int | None]]) -> dict[str, list[Any]]:
-    return {"ids": [id for id, _ in pairs], "deliveries": [delivery for _, delivery in pairs]}
+def _arrays(rows: Sequence[_Returning]) -> dict[str, list[Any]]:
+    return {
+        "ids": [row.id for row in rows],
+        "deliveries": [row.delivery for row in rows],
+        "claimed_at": [row.claimed_at for row in rows],
+    }
 
 
 def presume_dead(limit: int) -> int:
@@ -632,7 +660,7 @@ def _evict(seen: Sequence[Seen], *, even_running: bool, only: Collection[tuple[i
             # A statement of its own: what was renewed before the lock was had is seen.
             states = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
             fenced_out = [
-                (row.id, row.delivery, row.started, True)
+                _Returning(row.id, row.delivery, counted=row.started, suspect=True)
                 for row in states.values()
                 if row.id in quiet and row.leased
                 if row.lapsed or (even_running and (only is None or (row.id, row.delivery) in only))
@@ -679,7 +707,7 @@ def _fenced_out(holders: Sequence[tuple[int, int]]) -> set[int]:
     return set(
         _return(
             [
-                (row.id, row.delivery, row.started, True)
+                _Returning(row.id, row.delivery, counted=row.started, suspect=True)
                 for message, delivery in sorted(set(holders))
                 if (row := states.get(message)) and row.id in quiet
                 if row.delivery == delivery and row.leased and row.lapsed
@@ -726,8 +754,7 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
 
     def settle(ordered: Sequence[Success]) -> list[Any]:
         return sql.SUCCEED.tuples(
-            ids=numbers([s.delivery.id for s in ordered]),
-            deliveries=numbers([s.delivery.delivery for s in ordered]),
+            **token_arrays([s.delivery for s in ordered]),
             results=texts([s.result for s in ordered]),
             ran_for=seconds([s.ran_for for s in ordered]),
             ended_ago=seconds([max(0.0, now - s.ended) for s in ordered]),
@@ -762,8 +789,7 @@ def put_off(puts: Sequence[PutOff], now: float) -> dict[int, bool]:
 
     def settle(ordered: Sequence[PutOff]) -> list[Any]:
         return sql.PUT_OFF.tuples(
-            ids=[p.delivery.id for p in ordered],
-            deliveries=[p.delivery.delivery for p in ordered],
+            **token_arrays([p.delivery for p in ordered]),
             delays=[p.delay for p in ordered],
             reasons=[p.reason for p in ordered],
             errors=[p.error for p in ordered],
@@ -777,8 +803,7 @@ def put_off(puts: Sequence[PutOff], now: float) -> dict[int, bool]:
 
 def _park_until_due(puts: Sequence[PutOff], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
     with transaction.atomic(using=database()):
-        pairs = _pairs([(put.delivery.id, put.delivery.delivery) for put in puts])
-        sql.LOCK_LEASED.tuples(**pairs, patience=None)
+        _lock_leased([put.delivery for put in puts], None)
         rows = parked.park(
             _park(
                 put.delivery,
@@ -809,8 +834,7 @@ def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
 
     def settle(ordered: Sequence[GaveUp]) -> list[Any]:
         return sql.GIVE_UP.tuples(
-            ids=[g.delivery.id for g in ordered],
-            deliveries=[g.delivery.delivery for g in ordered],
+            **token_arrays([g.delivery for g in ordered]),
             reasons=[g.reason for g in ordered],
             not_run=[int(g.not_run) for g in ordered],
             errors=[g.error for g in ordered],
@@ -871,8 +895,9 @@ def _settle(
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
     """Return the ids whose settlement under this very delivery is stored: a COMMIT whose reply was lost."""
-    mine = {d.id: d.delivery for d in deliveries}
-    return {row.id for row in sql.SETTLED.rows(ids=sorted(mine)) if mine[row.id] == row.delivery}
+    mine = {d.id: d for d in deliveries}
+    rows = [row for row in sql.SETTLED.rows(ids=sorted(mine)) if mine[row.id].enqueued_at == moment(row.enqueued_at)]
+    return {row.id for row in rows if mine[row.id].delivery == row.delivery}
 
 
 def discard(ids: Iterable[int]) -> Discarded:
@@ -943,15 +968,21 @@ def discard_dead(ids: Iterable[int]) -> list[int]:
     return [row.id for row in retrying(lambda: sql.DISCARD_DEAD.rows(ids=wanted))]
 
 
-def fail_timed_out(id: int, delivery: int, *, max_attempts: int, ran_for: float, worker: str) -> PutOff | GaveUp | None:
+def fail_timed_out(
+    id: int, delivery: int, *, claimed_at: int | None = None, max_attempts: int, ran_for: float, worker: str
+) -> PutOff | GaveUp | None:
     """
     Settle a run that had to be ended with its process: it failed as timed out (semantics 8.5).
 
     Return what it was settled as; None if it was not this delivery's any more, or a person has discarded it.
+    `claimed_at` completes the `Token`; None matches any claim with this delivery number.
     Called by the supervisor once the process is gone. Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     row = FIND.row(id=id)
     if row is None or row.state != "running" or row.delivery != delivery:
+        return None
+    current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
+    if not current:
         return None
     from django_pgbus.tasks import backoff
 
@@ -975,6 +1006,7 @@ def fail_timed_out(id: int, delivery: int, *, max_attempts: int, ran_for: float,
         errors=row.errors,
         enqueued_at=row.enqueued_at,
         confirmed_at=0.0,
+        claimed_at=current[0],
         constraints=row.constraints,
         batch=row.batch_id,
         event=row.event_id,

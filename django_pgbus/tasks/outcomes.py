@@ -75,6 +75,7 @@ class HeldMessage:
 
     id: int
     delivery: int
+    claimed_at: int | None = None  # see `Token`; None matches any claim with this delivery number
     started: bool = False
     suspect: bool = False
     running: bool | None = None  # when the process ended; None where nobody knows

@@ -88,7 +88,7 @@ def run_all(
         if delivery is None:
             break
         if count >= limit:
-            lifecycle.hand_back([(delivery.id, delivery.delivery)])
+            lifecycle.hand_back([delivery.token])
             raise AssertionError(
                 f"{caller} and {delivery.task} waits still. Does it bring itself about? Else pass a higher limit."
             )

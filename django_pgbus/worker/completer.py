@@ -171,7 +171,7 @@ class Completer(ConnectedLoop):
     def _hand_back(self, deliveries: Sequence[Delivery], otherwise: Otherwise) -> None:
         returned: Sequence[int] = ()
         try:
-            returned = lifecycle.hand_back([(delivery.id, delivery.delivery) for delivery in deliveries])
+            returned = lifecycle.hand_back([delivery.token for delivery in deliveries])
         except Exception as error:
             if self.is_loss(error):
                 raise

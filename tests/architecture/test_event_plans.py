@@ -184,7 +184,7 @@ PAIRS = "ARRAY[1, 2]::bigint[], ARRAY[1, 1]"
 PINNED = {
     "LOOK": f"'30 s', {EVENTS}",
     "TAKE": f"'30 s', {EVENTS}, {PAIRS}",
-    "STAMP": f"{PAIRS}, '30 s'",
+    "STAMP": f"{PAIRS}, '{{1,2}}', '30 s'",
     "COMPLETE": f"{EVENTS}, {PAIRS}",
     "RELEASE": PAIRS,
 }
@@ -194,6 +194,7 @@ GIVEN = {
     "handlers": ["app.a", "app.b"],
     "ids": [1, 2],
     "deliveries": [1, 1],
+    "claimed_at": [1, 2],
 }
 FOUND_BY = {
     "LOOK": {"event_id, handler"},
@@ -242,7 +243,7 @@ def test_the_arguments_are_in_the_order_of_their_names():
     order = {
         "LOOK": "lease events handlers",
         "TAKE": "lease events handlers ids deliveries",
-        "STAMP": "ids deliveries lease",
+        "STAMP": "ids deliveries claimed_at lease",
         "COMPLETE": "events handlers ids deliveries",
         "RELEASE": "ids deliveries",
     }

@@ -20,9 +20,10 @@ pytestmark = [COMMITTED, pytest.mark.extended]
 LEVELS = "ARRAY['default', 'mail'], ARRAY[0, 5]::smallint[], ARRAY[false, false]"
 ARGUMENTS = {
     "CLAIM": f"'30 s', '{'0' * 32}'::uuid, {LEVELS}, ARRAY[10, 10]::bigint[], 100",
-    "SUCCEED": "ARRAY[1, 2]::bigint[], ARRAY[1, 1], ARRAY['null', 'null'], ARRAY[0.1, 0.1]::float8[], "
+    "SUCCEED": "ARRAY[1, 2]::bigint[], ARRAY[1, 1], "
+    "ARRAY[1, 2]::float8[], ARRAY['null', 'null'], ARRAY[0.1, 0.1]::float8[], "
     "ARRAY[0.1, 0.1]::float8[]",
-    "RENEW": "ARRAY[1, 2]::bigint[], ARRAY[1, 1], ARRAY[false, false], '30 s'",
+    "RENEW": "ARRAY[1, 2]::bigint[], ARRAY[1, 1], ARRAY[1, 2]::float8[], ARRAY[false, false], '30 s'",
     "MOVE_DUE": "ARRAY['default', 'mail'], 1000",
     "POLL": f"true, ARRAY['default', 'mail'], '30 s', {LEVELS}, ARRAY[0, 0]::bigint[], ARRAY[10, 10]::bigint[], "
     "ARRAY[1, 2]::bigint[]",

@@ -229,7 +229,10 @@ def what_has_ended_is_stamped(monkeypatch):
 
     def stamp(deliveries):
         verbs.sql.STAMP.count(
-            ids=[d.id for d in deliveries], deliveries=[d.delivery for d in deliveries], lease=f"{LEASE} seconds"
+            ids=[d.id for d in deliveries],
+            deliveries=[d.delivery for d in deliveries],
+            claimed_at=[d.claimed_at for d in deliveries],
+            lease=f"{LEASE} seconds",
         )
 
     monkeypatch.setattr(heartbeat, "on_renewed", [stamp])

@@ -14,6 +14,8 @@ from tests import jobs
 from tests.line import (
     COMMITTED,
     LEASE,
+    SAME_HELD,
+    SAME_OUTCOME,
     changed,
     claim_one,
     fail,
@@ -35,7 +37,7 @@ def renew(delivery):
     return [delivery.id] if not heartbeat.renew(holding(delivery), LEASE).superseded else []
 
 
-OLDER = "message.delivery = outcome.delivery", "true"
+OLDER = SAME_OUTCOME, "true"
 RELEASED = "message.leased_until IS NOT NULL", "true"
 OLDER_HELD = "message.delivery = held.delivery", "true"
 # What a run may come to, and the guards of its statement: against an older delivery, against a released one.
@@ -45,7 +47,7 @@ ENDINGS = {
     "snooze": (snooze, "PUT_OFF", OLDER, RELEASED),
     "give up": (give_up, "GIVE_UP", OLDER, RELEASED),
     "hand back": (hand_back, "RETURN_TO_LINE", OLDER_HELD, RELEASED),
-    "renew": (renew, "RENEW", OLDER_HELD, ("message.leased_until > statement_timestamp()", "true")),
+    "renew": (renew, "RENEW", (SAME_HELD, "true"), ("message.leased_until > statement_timestamp()", "true")),
 }
 
 

@@ -10,7 +10,7 @@ import pytest
 from django.db import OperationalError, transaction
 
 from django_pgbus.models import BlockedExecution, Message, Slot
-from django_pgbus.queues import queue, sql
+from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.consumer import Consumer
 from tests import jobs
@@ -85,8 +85,7 @@ def test_a_hand_back_between_claim_and_pick_up_keeps_the_slot():
 
 def every_delivery_is_still_leased(monkeypatch):
     """if the pick-up does not ask for the lease"""
-    asked = type("Asked", (), {"tuples": staticmethod(lambda ids, deliveries, patience: [(id,) for id in ids])})()
-    monkeypatch.setattr(sql, "LOCK_LEASED", asked)
+    monkeypatch.setattr(lifecycle, "_lock_leased", lambda deliveries, patience: set(deliveries))
 
 
 @fails_if(every_delivery_is_still_leased)

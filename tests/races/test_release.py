@@ -15,7 +15,7 @@ from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests.constrained import claim_and_pick_up, enqueue, one, parked, slots
-from tests.line import COMMITTED, LEASE, claim, claim_one, fail, holding, make_due, state, succeed
+from tests.line import COMMITTED, LEASE, SAME_HELD, claim, claim_one, fail, holding, make_due, state, succeed
 from tests.races.guards import (
     as_if_it_died_before_it_looked,
     at_once,
@@ -120,9 +120,7 @@ def test_a_pick_up_waits_for_a_release_that_leaves_its_slot():
     assert slots("a") == {id: 1}
 
 
-@fails_if(
-    without("LOCK_LEASED", ("message.delivery = held.delivery", "true"), ("message.leased_until IS NOT NULL", "true"))
-)
+@fails_if(without("LOCK_LEASED", (SAME_HELD, "true"), ("message.leased_until IS NOT NULL", "true")))
 def test_a_pick_up_that_waited_for_its_eviction_finds_itself_lost():
     """The sterner text: the claimed job goes back into the line under a raised number, and its pick-up comes too late."""
     id = enqueue(one, "a")

@@ -29,6 +29,8 @@ from tests.constrained import (
 from tests.line import (
     COMMITTED,
     LEASE,
+    SAME_HELD,
+    SAME_OUTCOME,
     changed,
     claim_one,
     fail,
@@ -48,7 +50,7 @@ from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-OLDER = "message.delivery = outcome.delivery", "true"
+OLDER = SAME_OUTCOME, "true"
 OLDER_HELD = "message.delivery = held.delivery", "true"
 RELEASED = "message.leased_until IS NOT NULL", "true"
 
@@ -105,7 +107,7 @@ def test_a_beat_waits_for_no_slot_and_renews_it_with_the_next_one():
     assert slot_lease(delivery.id) > before[0]
 
 
-@fails_if(without("concurrency.RENEW", OLDER_HELD))
+@fails_if(without("concurrency.RENEW", (SAME_HELD, "true")))
 def test_an_older_delivery_renews_no_slot_of_its_successor():
     old = started(one, "a")
     lapse(old.id)
@@ -140,7 +142,7 @@ def test_a_beat_starts_no_lease_before_the_pick_up():
 ENDINGS = {
     "succeed": (succeed, "SUCCEED", OLDER),
     "fail": (fail, "PUT_OFF", OLDER),
-    "snooze": (snooze, "concurrency.PARK", OLDER_HELD),
+    "snooze": (snooze, "concurrency.PARK", (SAME_HELD, "true")),
     "give up": (give_up, "GIVE_UP", OLDER),
     "hand back": (hand_back, "RETURN_TO_LINE", OLDER_HELD),
 }
@@ -320,7 +322,7 @@ def test_one_lapsed_lease_never_becomes_a_chain_of_runs(comes_back_by):
     assert (slots(), parked()) == ({}, [])
 
 
-@fails_if(without("SUCCEED", OLDER), without("LEASES", ("message.delivery,", "1 AS delivery,")))
+@fails_if(without("SUCCEED", OLDER))
 def test_a_job_that_is_taken_over_keeps_its_slot_and_runs_once_fenced_in():
     """Its lease lapsed and a look released it; it is claimed again, with the slot it has. The old run is over."""
     old = started(one, "a")

@@ -34,6 +34,7 @@ from tests.constrained import (
 from tests.line import (
     COMMITTED,
     LEASE,
+    SAME_OUTCOME,
     changed,
     claim,
     claim_one,
@@ -63,7 +64,7 @@ from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-OLDER = "message.delivery = outcome.delivery", "true"
+OLDER = SAME_OUTCOME, "true"
 OLDER_HELD = "message.delivery = held.delivery", "true"
 RELEASED = "message.leased_until IS NOT NULL", "true"
 ENDINGS = {
