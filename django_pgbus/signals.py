@@ -113,4 +113,5 @@ stop_demanded = Signal()  # level (a worker.shutdown.Level), grace (seconds)
 worker_stalled = Signal()  # name, worker, pid, seconds, running (ids), stacks (text): no beat for a lease
 worker_resumed = Signal()  # name, worker, pid, seconds
 migrations_awaited = Signal()  # missing (names), database: said once, when `runworker` begins to wait
+migrations_unapplied = Signal()  # missing (names), database: of other apps; `runworker` starts without them
 loop_failed = Signal()  # part, exception: something else than a lost database, sent by workers too

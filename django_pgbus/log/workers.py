@@ -103,6 +103,12 @@ def _worker_resumed(*, name: str, pid: int, seconds: float, **kwargs: Any) -> No
     logger.warning("Process %s (pid %d) is back after %.0f s.", name, pid, seconds)
 
 
+@line(signals.migrations_unapplied)
+def _migrations_unapplied(*, missing: Any, database: str, **kwargs: Any) -> None:
+    names = ", ".join(map(str, missing))
+    logger.warning("Starting although database %s has unapplied migrations of other apps: %s.", database, names)
+
+
 @line(signals.migrations_awaited)
 def _migrations_awaited(*, missing: Any, database: str, **kwargs: Any) -> None:
     logger.warning("Waiting for migrations of %s: %s.", database, ", ".join(map(str, missing)))

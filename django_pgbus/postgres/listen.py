@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import select
+import selectors
 import time
 import uuid
 from typing import Any, Final
@@ -19,6 +19,7 @@ import psycopg
 from django.db import connections
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.postgres.answers import AnswerWatch
 from django_pgbus.postgres.own_connection import NOTICES, SETTLED_IN
 
 CHANNEL: Final = "pgbus"
@@ -58,7 +59,9 @@ class Listener:
         params |= {**NOTICES, "prepare_threshold": None}
         for ours in ("context", "cursor_factory", "pool", "server_side_binding"):
             params.pop(ours, None)
-        return psycopg.connect(**params, autocommit=True)
+        session = psycopg.connect(**params, autocommit=True)
+        AnswerWatch(session, params)
+        return session
 
     def _listen(self) -> None:
         if not self._listens:
@@ -106,8 +109,11 @@ class Listener:
             raise psycopg.OperationalError("not connected")
         messages = self._arrived(session)
         if not messages:
-            watched = [session.fileno(), *([interrupt] if interrupt is not None else [])]
-            readable, _, _ = select.select(watched, [], [], max(0.0, seconds))
+            with selectors.PollSelector() as selector:  # select() fails on descriptors above 1023.
+                selector.register(session.fileno(), selectors.EVENT_READ)
+                if interrupt is not None:
+                    selector.register(interrupt, selectors.EVENT_READ)
+                readable = [key.fd for key, _ in selector.select(max(0.0, seconds))]
             if session.fileno() in readable:
                 messages = self._arrived(session)
         return messages

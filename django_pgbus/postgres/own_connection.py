@@ -17,6 +17,7 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.postgres.answers import PATIENCE, watch_answers
 from django_pgbus.postgres.cursors import KeptCursors
 from django_pgbus.postgres.pooler import carrier_of
 from django_pgbus.postgres.statement import Statement
@@ -77,12 +78,14 @@ IMPATIENT = SessionSettings(
 )
 
 
-def own_connection(purpose: str, *, connect_timeout: int = 5, **options: Any) -> BaseDatabaseWrapper:
+def own_connection(
+    purpose: str, *, connect_timeout: int = 5, patience: float = PATIENCE, **options: Any
+) -> BaseDatabaseWrapper:
     """
     Return a connection that this thread now uses for the pgbus alias, not yet opened.
 
     It never comes from a pool of Django's, since it is set otherwise than others. Where LISTEN_DATABASE names a direct
-    connection it is used.
+    connection it is used. A statement without an answer for `patience` seconds is looked into: see `answers.py`.
     """
     alias = database()
     template = connections[get_settings().LISTEN_DATABASE or alias]
@@ -102,6 +105,7 @@ def own_connection(purpose: str, *, connect_timeout: int = 5, **options: Any) ->
     settings["AUTOCOMMIT"] = True
     connection = template.__class__(settings, alias)
     connection.queries_log = deque(maxlen=0)  # Under DEBUG too: nobody reads it, and it would grow.
+    watch_answers(connection, patience)
     connections[alias] = connection
     return connection
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -18,6 +19,11 @@ LOCK_NOT_AVAILABLE = "55P03"
 CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})  # with a serialization failure and a deadlock
 ATTEMPTS = 5
 LOSS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
+# libpq gives no SQLSTATE for a failed login, only text. A message in another language counts as an outage.
+REFUSAL = re.compile(
+    r"authentication failed|no password supplied|pg_hba\.conf|(database|role) .* does not exist|no such (database|user)"
+    r"|permission denied for database|not permitted to log in|invalid \w+ value"
+)
 
 
 def sqlstate(error: BaseException) -> str | None:
@@ -39,6 +45,11 @@ def is_connection_loss(error: BaseException) -> bool:
         # sessions, 25P03 and 25P04 timeouts of transactions, 53300 too many clients
         return state.startswith(("08", "57P")) or state in {"25006", "25P03", "25P04", "53300"}
     return isinstance(error, LOSS)
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Return whether a connection failed for a reason that waiting does not fix, such as a wrong password."""
+    return isinstance(error, LOSS) and REFUSAL.search(str(error)) is not None
 
 
 def is_server_trouble(error: BaseException) -> bool:

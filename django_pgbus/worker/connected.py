@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import time
-from typing import Any
+from typing import Any, Final
 
 from django.db import OperationalError
 
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import SETTLED_IN, close, own_connection, prepare_statements
 from django_pgbus.worker.loop import Loop
+
+BLOCKED_AFTER: Final = 30.0  # seconds in one statement after which the process is not ready
 
 
 class ConnectedLoop(Loop):
@@ -59,6 +61,13 @@ class ConnectedLoop(Loop):
         if self._connection is None:
             self.connected_since = float("inf")
         return wait
+
+    def trouble(self) -> str | None:
+        """Report a statement that blocks this loop too; a sweep of the dispatcher may take long and delays no job."""
+        answers = getattr(self._connection, "pgbus_answers", None)
+        if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER and self.part != "dispatcher":
+            return f"{self.part} has waited {waited:.0f} s for a statement"
+        return super().trouble()
 
     def is_loss(self, error: BaseException) -> bool:
         """Return whether the session is to blame for an error, and not what was asked of it."""

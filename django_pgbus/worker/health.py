@@ -2,7 +2,7 @@
 Liveness and readiness of a worker over HTTP, for whoever restarts or routes by them.
 
     GET /live     200 while the supervisor does its work; 503: restart it
-    GET /ready    200 while every process works; 503 with the reasons: starting, stalled, database away, stopping
+    GET /ready    200 while every process works; 503 with reasons: starting, stalled, database away, a loop stuck, stopping
 
 Off until `PGBUS["HEALTH_PORT"]` or `--health-port` is set. It then listens on every address, since probes come from
 outside of the container; an answer names processes, states and counts, never a task, an argument or a key. Write
@@ -73,6 +73,8 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
         reason = f"no beat for {now - child.heard:.0f} s"
     elif told.get("database") is False:
         reason = "database away"
+    elif state == "running" and told.get("troubles"):
+        reason = ", ".join(told["troubles"])
     else:
         reason = "" if state == "running" else state
     return {
@@ -112,12 +114,17 @@ class _Server(ThreadingHTTPServer):
     block_on_close = False
 
     def __init__(self, address: tuple[str, int], handler: type[BaseHTTPRequestHandler]) -> None:
-        if ":" in address[0]:
+        host, port = address
+        if host == EVERYWHERE and socket.has_dualstack_ipv6():
+            host = "::"
+        if ":" in host:
             self.address_family = socket.AF_INET6
-        super().__init__(address, handler)
+        super().__init__((host, port), handler)
 
     def server_bind(self) -> None:
         """Bind without asking a name server for the name of this host."""
+        if self.address_family == socket.AF_INET6 and socket.has_dualstack_ipv6():
+            self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)  # "::" takes IPv4 too.
         TCPServer.server_bind(self)
         self.server_name, self.server_port = self.server_address[:2]  # type: ignore[assignment]
 

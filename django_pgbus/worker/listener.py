@@ -25,7 +25,7 @@ class Listener(Loop):
         self._session = Session()
         self._hand_on = hand_on
         self._catch_up = catch_up
-        self._interrupt = Demands()  # wakes the select() of this thread; its signals are never installed
+        self._interrupt = Demands()  # ends the wait of this thread; its signals are never installed
         self._next_test = 0.0
         self.hears: bool | None = None
 

@@ -18,6 +18,7 @@ from django_pgbus.worker.outage import Outage
 LONGEST_WAIT: Final = 3600.0  # an Event cannot wait for infinity
 FIRST_BACKOFF: Final = 0.1
 LONGEST_BACKOFF: Final = 1.5  # a database that is back is noticed within 2 s
+FAILING_AFTER: Final = 2  # failed steps in a row; one lost connection that is replaced at once is no trouble
 
 
 class Loop:
@@ -74,6 +75,11 @@ class Loop:
     def stopping(self) -> bool:
         """Return whether `stop` was called."""
         return self._stopping
+
+    def trouble(self) -> str | None:
+        """Return why this loop does no work, for the readiness probe, or None; from any thread."""
+        failures = self._failures
+        return f"{self.part} failed {failures} times in a row" if failures >= FAILING_AFTER else None
 
     def _went_well(self) -> None:
         self._failures = 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from argparse import ArgumentTypeError
+from ipaddress import IPv6Address
 from typing import Final
 
 UNITS: Final = {"": 1, "B": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
@@ -56,7 +57,17 @@ def address(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     if not (port.isascii() and port.isdigit() and int(port) < 1 << 16):
         raise ArgumentTypeError(f"{text!r} is no port; write 8001, or 127.0.0.1:8001.")
+    if ":" in host and not (host.startswith("[") and host.endswith("]")) and not _is_ipv6(host):
+        raise ArgumentTypeError(f"Expected an IPv6 address in brackets and a port, such as [::1]:8001, got {text!r}.")
     return host.removeprefix("[").removesuffix("]"), int(port)
+
+
+def _is_ipv6(host: str) -> bool:
+    try:
+        IPv6Address(host)
+    except ValueError:
+        return False
+    return True
 
 
 def name(text: str) -> str:

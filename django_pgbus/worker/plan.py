@@ -23,6 +23,7 @@ from typing import Final
 from django_pgbus.conf import ANY_EVENT_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.conf import ANY_QUEUE as ANY
 from django_pgbus.queues.queue import check_name
+from django_pgbus.worker.project import Project
 
 MAX_THREADS: Final = 1000
 LEAST: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
@@ -87,6 +88,7 @@ class ProcessPlan:
     log_level: int | None = None
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
     declares: bool = True  # writes the subscriptions of its code when it starts
+    project: Project | None = None  # how to set up Django; None: from the settings module alone
 
     def __post_init__(self) -> None:
         for name, low in LEAST.items():
@@ -135,6 +137,7 @@ class WorkerPlan:
     name: str
     processes: int = 1
     health: tuple[str, int] | None = None  # host and port
+    from_command_line: bool = False  # running this program again with the same arguments leads to `runworker`
 
     def __post_init__(self) -> None:
         if self.processes < 1:

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-import os
+import contextlib
+import dataclasses
+import multiprocessing
+from collections.abc import Iterator
 
-from django.db import OperationalError
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DatabaseError, OperationalError
 
-from django_pgbus.worker import autoreload
+from django_pgbus.postgres.retrying import is_refusal
+from django_pgbus.worker import autoreload, project, under_test
 from django_pgbus.worker.health import HealthServer
 from django_pgbus.worker.plan import WorkerPlan
-from django_pgbus.worker.readiness import wait_for_migrations
-from django_pgbus.worker.shutdown import Demands, demands
+from django_pgbus.worker.readiness import missing_privileges, wait_for_migrations
+from django_pgbus.worker.shutdown import Demands, Level, demands
+from django_pgbus.worker.starts import Starts
 from django_pgbus.worker.supervisor import Supervisor
 
 
@@ -24,38 +30,74 @@ def work(plan: WorkerPlan) -> int:
 
     Takes over the signals of this process meanwhile. Raises CannotStart.
     """
+    try:
+        if plan.process.reload and under_test.adopt_test_databases():
+            under_test.forbid(under_test.real_aliases())
+        described = None if plan.process.reload else project.describe(from_command_line=plan.from_command_line)
+    except ImproperlyConfigured as error:
+        raise CannotStart(str(error)) from error
     if plan.process.reload:
         return autoreload.work(plan)
-    if not os.environ.get("DJANGO_SETTINGS_MODULE"):
-        raise CannotStart("Worker processes read the settings anew: set DJANGO_SETTINGS_MODULE.")
+    plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=described))
     wishes = demands()
     wishes.install()
     health = None
     try:
+        starts = Starts(lambda: wishes.ask(Level.DRAIN))
         supervisor = Supervisor(plan, wishes=wishes)
         if plan.health is not None:
             health = _open_health(plan.health, supervisor)
-        _await_migrations(wishes)
-        return supervisor.run()
+        _await_database(wishes)
+        with _allowed_to_spawn():
+            code = supervisor.run()
+        if starts.failure:
+            raise CannotStart(starts.failure)
+        return code
     finally:
         if health is not None:
             health.close()
         wishes.restore()
+        wishes.level = Level.RUN  # A test may start another worker in this process.
+
+
+@contextlib.contextmanager
+def _allowed_to_spawn() -> Iterator[None]:
+    """Lift the ban on children in a daemonic process, as in `test --parallel`: ours end with their parent."""
+    process = multiprocessing.current_process()
+    was_daemon, process.daemon = process.daemon, False
+    try:
+        yield
+    finally:
+        process.daemon = was_daemon
 
 
 def _open_health(address: tuple[str, int], supervisor: Supervisor) -> HealthServer:
     try:
         health = HealthServer(address, supervisor.status)
     except OSError as error:
-        raise CannotStart(f"The health endpoint cannot listen on port {address[1]}: {error.strerror}.") from error
+        where = f"port {address[1]} of {address[0]}" if address[0] else f"port {address[1]}"
+        raise CannotStart(f"The health endpoint cannot listen on {where}: {error.strerror}.") from error
     health.start()
     return health
 
 
-def _await_migrations(wishes: Demands) -> None:
+def _await_database(wishes: Demands) -> None:
     try:
-        missing = wait_for_migrations(wishes)
+        if missing := wait_for_migrations(wishes):
+            raise CannotStart(f"The database lacks {', '.join(missing)}. Run `manage.py migrate`.")
+        if wishes.level == Level.RUN:
+            _check_privileges()
     except OperationalError as error:
-        raise CannotStart(f"The database cannot be reached: {str(error).strip()}") from error
-    if missing:
-        raise CannotStart(f"The database lacks {', '.join(missing)}. Run `manage.py migrate`.")
+        what = "refuses the connection" if is_refusal(error) else "cannot be reached"
+        raise CannotStart(f"The database {what}: {str(error).strip()}") from error
+    except DatabaseError as error:
+        raise CannotStart(f"The database cannot be used: {str(error).strip()}") from error
+
+
+def _check_privileges() -> None:
+    with contextlib.suppress(OperationalError):  # It was there a moment ago: the worker processes wait for it.
+        if lacking := missing_privileges():
+            raise CannotStart(
+                f"The database role lacks {' and '.join(lacking)}. Grant the privileges, check that the tables exist, "
+                "and run `manage.py pgbus_doctor`."
+            )

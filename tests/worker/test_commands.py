@@ -161,6 +161,7 @@ def test_lines_appear_on_a_terminal_unless_the_project_has_configured_them(capsy
 # --- what comes before the work -----------------------------------------------------------------------
 
 
+@pytest.mark.django_db(transaction=True)
 def test_a_port_that_is_taken_is_said_before_anything_starts(planned):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         plan = planned("--health-port", f"127.0.0.1:{taken.getsockname()[1]}")
@@ -168,10 +169,10 @@ def test_a_port_that_is_taken_is_said_before_anything_starts(planned):
             run.work(plan)
 
 
-def test_settings_that_no_child_could_read_are_refused(planned, monkeypatch):
+@pytest.mark.django_db(transaction=True)
+def test_settings_that_no_child_could_read_are_refused(planned):
     plan = planned()
-    monkeypatch.delenv("DJANGO_SETTINGS_MODULE")
-    with pytest.raises(run.CannotStart, match="set DJANGO_SETTINGS_MODULE"):
+    with override_settings(SHOP_HOOK=lambda: None), pytest.raises(run.CannotStart, match="SHOP_HOOK"):
         run.work(plan)
 
 
@@ -215,7 +216,7 @@ def test_migrations_are_waited_for_and_said_once(monkeypatch, wishes, said):
     missing(monkeypatch, ["pgbus.0001_initial", "shop.0002_x"], ["shop.0002_x"], [])
 
     assert readiness.wait_for_migrations(wishes) == []
-    assert [s["missing"] for s in said] == [["pgbus.0001_initial", "shop.0002_x"]]
+    assert [s["missing"] for s in said] == [["pgbus.0001_initial"]]
 
 
 def test_only_our_own_missing_migrations_are_a_reason_not_to_start(monkeypatch, wishes, said):

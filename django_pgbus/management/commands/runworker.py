@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import dataclasses
+import sys
 from argparse import BooleanOptionalAction
 from typing import Any
 
@@ -11,6 +13,7 @@ from django_pgbus.worker import options as types
 from django_pgbus.worker.console import LEVELS, log_to_stderr
 from django_pgbus.worker.other_database import use_database
 from django_pgbus.worker.plan import make_plan
+from django_pgbus.worker.project import leave_entry_point
 from django_pgbus.worker.run import CannotStart, work
 
 
@@ -22,6 +25,14 @@ class Command(BaseCommand):
         "finish within the grace, the second stops them at once and hands them back. Exit codes: 0 stopped, or a burst "
         "has nothing left to do; 1 a burst had failing tasks, or the worker could not start."
     )
+
+    from_command_line = False
+
+    def run_from_argv(self, argv: list[str]) -> None:
+        """Run as `manage.py runworker`, unless a worker process is running that script only to set up Django."""
+        leave_entry_point()
+        self.from_command_line = argv[1:2] == sys.argv[1:2]
+        super().run_from_argv(argv)
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the options; what is left out comes from PGBUS."""
@@ -76,7 +87,7 @@ class Command(BaseCommand):
             "--health-port",
             metavar="PORT",
             type=types.address,
-            help="Answer GET /live and /ready on this port, of every address or of the one in 127.0.0.1:8001.",
+            help="Answer GET /live and /ready on this port, of every address or of the one in 127.0.0.1:8001 or [::1]:8001.",
         )
         add("--worker-id", "--name", metavar="NAME", type=types.name, help="Name on the Workers page; the host's.")
 
@@ -108,7 +119,7 @@ class Command(BaseCommand):
         except (ValueError, TypeError) as error:
             raise CommandError(str(error)) from error
         try:
-            code = work(plan)
+            code = work(dataclasses.replace(plan, from_command_line=self.from_command_line))
         except CannotStart as error:
             raise CommandError(str(error)) from error
         if code:

@@ -1,0 +1,158 @@
+"""
+A deadline for connections that stay open and never answer, as when a proxy has lost its server.
+
+TCP keepalives do not find these, because the proxy acknowledges everything. A plain timeout would also end statements
+that wait for a lock or run for long. So after `patience` seconds of silence the waiting thread asks the server, on a
+second connection, whether it is working on the statement:
+
+- It is: the thread waits on, and asks again later.
+- It is not: the connection is closed and the statement raises OperationalError, like any lost connection. The server's
+  session is terminated, so that it keeps no locks.
+- The server cannot be asked: the same, after `UNCONFIRMED_ROUNDS` rounds in a row.
+
+Silence is counted in the driver's polls of the socket, so time in which this process was paused does not count.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Generator
+from enum import Enum, auto
+from typing import Any, Final
+
+import psycopg
+
+from django_pgbus.postgres.statement import Statement
+
+PATIENCE: Final = 5.0  # seconds
+UNCONFIRMED_ROUNDS: Final = 3
+LONGEST_POLL: Final = 0.2  # seconds that one poll counts at most; psycopg polls for 0.1
+LAST_CHANCE: Final = 0.2  # share of the patience: the answer may have been on its way while the server was asked
+CONNECT_TIMEOUT: Final = 3
+
+# A process id can be reused, and means nothing on another server: the name and the age of the session must match too.
+# Behind a pooler the id is unknown, so any session of our name with a slow statement counts as ours.
+FIND_SESSION = Statement(
+    sql="""
+    SELECT pid, state NOT LIKE 'idle%%' AND wait_event_type IS DISTINCT FROM 'Client' AS is_working
+    FROM pg_stat_activity
+    WHERE datname = current_database() AND usename = session_user AND pid <> pg_backend_pid()
+      AND application_name = current_setting('application_name')
+      AND CASE WHEN pg_backend_pid() = %(probe_pid)s::bigint
+               THEN pid = %(pid)s::bigint
+                    AND abs(extract(epoch FROM statement_timestamp() - backend_start) - %(age)s::float8)
+                        < 60 + %(age)s::float8 / 100
+               ELSE statement_timestamp() - query_start > make_interval(secs => %(slow)s::float8)
+          END
+    """
+)
+END_SESSION = Statement(sql="SELECT pg_terminate_backend(%(pid)s::int) AS ended")
+
+
+class NoAnswer(psycopg.OperationalError):
+    """The connection was closed because a statement got no answer."""
+
+
+class _Server(Enum):
+    WORKING = auto()
+    NOT_WORKING = auto()
+    UNKNOWN = auto()
+
+
+class AnswerWatch:
+    """Puts the deadline on every statement of one session, COMMIT included."""
+
+    def __init__(
+        self, session: psycopg.Connection[Any], params: dict[str, Any] | None, patience: float = PATIENCE
+    ) -> None:
+        """`params` open the second connection; without them the deadline is a plain timeout."""
+        self.silent_for = 0.0  # seconds that the current statement has had no answer; read by other threads
+        self._pgconn = session.pgconn
+        self._params = params
+        self._patience = patience
+        self._pid = session.info.backend_pid
+        self._opened_at = time.monotonic()
+        self._wait = session.wait
+        session.wait = self._watched_wait  # type: ignore[method-assign]
+
+    def _watched_wait(self, gen: Any, *args: Any, **kwargs: Any) -> Any:
+        try:
+            return self._wait(self._watched(gen), *args, **kwargs)
+        except NoAnswer:
+            self._pgconn.finish()
+            raise
+        finally:
+            self.silent_for = 0.0
+
+    def _watched(self, gen: Generator[Any, Any, Any]) -> Generator[Any, Any, Any]:
+        """Pass on what the driver's generator waits for; it is sent a false value after each poll that found nothing."""
+        silence = None
+        try:
+            wanted = next(gen)
+            while True:
+                if ready := (yield wanted):
+                    silence = None
+                else:
+                    silence = silence or self._silence()
+                    next(silence)
+                wanted = gen.send(ready)
+        except StopIteration as done:
+            return done.value
+
+    def _silence(self) -> Generator[None]:
+        """Take one step for each poll that found nothing; raises NoAnswer."""
+        self.silent_for = 0.0
+        unconfirmed = 0
+        while unconfirmed < UNCONFIRMED_ROUNDS:
+            yield from self._polls_for(self._patience)
+            found = self._ask_server(terminate=False)
+            if found is _Server.NOT_WORKING:
+                yield from self._polls_for(self._patience * LAST_CHANCE)
+                if self._ask_server(terminate=True) is not _Server.WORKING:
+                    break
+            unconfirmed = unconfirmed + 1 if found is _Server.UNKNOWN else 0
+        raise NoAnswer(f"no answer for {self.silent_for:.0f} s, and no sign that the server is running the statement")
+
+    def _polls_for(self, seconds: float) -> Generator[None]:
+        until = self.silent_for + seconds
+        while self.silent_for < until:
+            before = time.monotonic()
+            yield
+            self.silent_for += min(time.monotonic() - before, LONGEST_POLL)
+
+    def _ask_server(self, *, terminate: bool) -> _Server:
+        if self._params is None:
+            return _Server.NOT_WORKING
+        params = {**self._params, "connect_timeout": CONNECT_TIMEOUT, "prepare_threshold": None, "autocommit": True}
+        for of_django in ("context", "cursor_factory"):
+            params.pop(of_django, None)
+        try:
+            with contextlib.closing(psycopg.connect(**params)) as probe:
+                AnswerWatch(probe, None, min(self._patience, CONNECT_TIMEOUT))
+                wanted = {
+                    "probe_pid": probe.info.backend_pid,
+                    "pid": self._pid,
+                    "age": time.monotonic() - self._opened_at,
+                    "slow": self._patience / 2,
+                }
+                sessions = dict(probe.execute(FIND_SESSION.sql.encode(), wanted).fetchall())
+                if any(sessions.values()):
+                    return _Server.WORKING
+                if terminate and self._pid in sessions:
+                    probe.execute(END_SESSION.sql.encode(), {"pid": self._pid})
+        except psycopg.Error:
+            return _Server.UNKNOWN
+        return _Server.NOT_WORKING
+
+
+def watch_answers(connection: Any, patience: float = PATIENCE) -> None:
+    """Watch each session that this connection of Django's opens, from its first statement on, in `pgbus_answers`."""
+    open_session = connection.get_new_connection
+
+    def open_watched_session(params: dict[str, Any]) -> Any:
+        session = open_session(params)
+        connection.pgbus_answers = AnswerWatch(session, params, patience)
+        return session
+
+    connection.get_new_connection = open_watched_session

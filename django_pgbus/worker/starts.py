@@ -1,0 +1,66 @@
+"""Giving up on worker processes that cannot start, so that whoever runs the worker sees it fail."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.retrying import is_refusal
+from django_pgbus.worker.ledger import Ledger
+from django_pgbus.worker.reports import Reports
+
+MOST_FAILED_STARTS: Final = 5
+LONGEST_CAUSE: Final = 1000  # characters
+
+
+class StartError(NamedTuple):
+    """The exception that ended a worker process."""
+
+    cause: str
+    database_is_away: bool
+
+
+@contextlib.contextmanager
+def reporting_errors(reports: Reports) -> Iterator[None]:
+    """Tell the supervisor about an exception that ends this process."""
+    try:
+        yield
+    except (Exception, SystemExit) as error:
+        cause = f"{type(error).__name__}: {error}"[:LONGEST_CAUSE]
+        reports.send(("start_error", (cause, is_connection_loss(error) and not is_refusal(error))))
+        raise
+
+
+class Starts:
+    """
+    Decides when failed starts end the worker.
+
+    An exception ends it at once if no process has ever started. Otherwise, and for a crash without an exception, it takes
+    `MOST_FAILED_STARTS` in a row. Code that queries the database on import is retried for as long as that is away.
+    """
+
+    def __init__(self, give_up: Callable[[], Any]) -> None:
+        self.failure: str | None = None
+        self._give_up = give_up
+        self._failed: Counter[str] = Counter()
+        self._one_started = False
+
+    def ended(self, name: str, ledger: Ledger, code: int, others: list[Ledger]) -> None:
+        """Take note of a process that ended without being asked to; `others` are those that still run."""
+        self._one_started |= any(map(_has_started, [ledger, *others]))
+        error = ledger.start_error and StartError(*ledger.start_error)
+        if _has_started(ledger):
+            del self._failed[name]
+        elif not (error and error.database_is_away):
+            self._failed[name] += 1
+            if self._failed[name] >= MOST_FAILED_STARTS or (error and not self._one_started):
+                cause = error.cause if error else f"it ended with exit code {code} before its first heartbeat."
+                self.failure = self.failure or f"Worker process {name} cannot start: {cause}"
+                self._give_up()
+
+
+def _has_started(ledger: Ledger) -> bool:
+    return ledger.phase != "starting" or ledger.leaving is not None or bool(ledger.done or len(ledger))

@@ -1,0 +1,112 @@
+"""Keeping a worker that a project's test starts away from the real databases."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import sys
+from collections.abc import Collection
+from typing import Any, Final
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db import OperationalError, connections
+from django.db.backends.base.creation import TEST_DATABASE_PREFIX
+from django.db.backends.signals import connection_created
+
+from django_pgbus.conf import database, get_settings
+
+VARIABLE: Final = "PGBUS_DATABASES_UNDER_TEST"  # JSON: {alias: name of its test database}
+
+
+def is_test_run() -> bool:
+    """Return whether a test runner has called Django's `setup_test_environment()` in this process."""
+    return hasattr(getattr(sys.modules.get("django.test.utils"), "_TestState", None), "saved_data")
+
+
+def real_aliases() -> list[str]:
+    """Return the aliases for which the test runner has set up no database that another process can open."""
+    return [alias for alias in connections if not _is_test_database(alias)]
+
+
+def _is_test_database(alias: str) -> bool:
+    entry = connections[alias].settings_dict
+    name, test = str(entry["NAME"]), entry["TEST"]
+    if test["MIRROR"] and test["MIRROR"] != alias:
+        return name == str(connections[test["MIRROR"]].settings_dict["NAME"]) and _is_test_database(test["MIRROR"])
+    # Parallel runs add a suffix; to the stem, where the name is that of a file.
+    return name.startswith(str(test["NAME"] or TEST_DATABASE_PREFIX).removesuffix(".sqlite3"))
+
+
+def check_test_can_start_worker() -> None:
+    """Raise ImproperlyConfigured unless a worker would find the jobs of the running test, and no others."""
+    _require_test_databases(real_aliases())
+    connection = connections[database()]
+    with contextlib.suppress(OperationalError):
+        connection.ensure_connection()  # The test framework raises if this test may not use the database.
+    if connection.in_atomic_block:
+        raise ImproperlyConfigured(
+            "A worker cannot see the jobs of a test that runs inside a transaction. Use TransactionTestCase or "
+            "django_db(transaction=True), or call django_pgbus.testing.run_enqueued()."
+        )
+
+
+def _require_test_databases(real: Collection[str]) -> None:
+    for alias in (database(), get_settings().LISTEN_DATABASE):
+        if alias in real:
+            raise ImproperlyConfigured(_no_test_database(alias))
+
+
+def _no_test_database(alias: str) -> str:
+    return (
+        f"This worker was started by a test, but the alias {alias!r} has no test database that the worker can open. "
+        f"Add the alias to the test's `databases`, or set DATABASES[{alias!r}]['TEST']['MIRROR'] or ['NAME']."
+    )
+
+
+def forbid(aliases: Collection[str]) -> None:
+    """Make every connection to these aliases raise ImproperlyConfigured in this process."""
+
+    def refuse(connection: Any, **kwargs: Any) -> None:
+        if connection.alias in aliases:
+            connection.close()
+            raise ImproperlyConfigured(_no_test_database(connection.alias))
+
+    if aliases:
+        connection_created.connect(refuse, weak=False)
+
+
+def export_test_databases() -> None:
+    """Name the test databases in the environment, for a `runworker` subprocess; called after `migrate`."""
+    if is_test_run():
+        names = {alias: str(connections[alias].settings_dict["NAME"]) for alias in connections}
+        os.environ[VARIABLE] = json.dumps({alias: name for alias, name in names.items() if _is_test_database(alias)})
+
+
+def adopt_test_databases() -> bool:
+    """
+    Switch to the databases of the test run that started this process, and return whether there is one.
+
+    A process that the test has pointed at a database of its own choice is left alone.
+    """
+    exported: dict[str, str] = json.loads(os.environ.get(VARIABLE) or "{}")
+    if is_test_run() or not any(_is_made_from(alias, name) for alias, name in exported.items()):
+        return False
+    entry = connections[database()].settings_dict
+    if database() in exported and not _is_made_from(database(), exported[database()]) and not entry["TEST"]["MIRROR"]:
+        return False
+    connections.close_all()
+    for alias in connections:
+        entry = connections[alias].settings_dict
+        entry["NAME"] = exported.get(entry["TEST"]["MIRROR"] or alias, entry["NAME"])
+    _require_test_databases(real_aliases())
+    return True
+
+
+def _is_made_from(alias: str, test_name: str) -> bool:
+    """Return whether a test runner would give `test_name` to the test database of this alias."""
+    if alias not in connections:
+        return False
+    entry = connections[alias].settings_dict
+    expected = str(entry["TEST"]["NAME"] or f"{TEST_DATABASE_PREFIX}{entry['NAME']}")
+    return test_name == expected or test_name.startswith(f"{expected}_")
