@@ -9,6 +9,8 @@ from typing import Any
 from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
+from django_pgbus.postgres.session_state import discard, state_of
+
 
 def is_left_open(connection: Any) -> bool:
     """Return whether somebody left a transaction behind, or a connection that is closed already; asks nobody."""
@@ -20,10 +22,33 @@ def is_left_open(connection: Any) -> bool:
     return bool(connection.vendor == "postgresql" and session.info.transaction_status != TransactionStatus.IDLE)
 
 
-def abandon(connection: Any) -> None:
-    """Close a connection whatever state it is in; the next use opens a fresh one."""
-    with contextlib.suppress(Exception):
+def is_changed(connection: Any) -> bool:
+    """Return whether a job has changed the connection's session."""
+    state = state_of(connection.connection)
+    return state is not None and state.changed
+
+
+def close(connection: Any) -> None:
+    """Close a connection that no thread is using, whatever state it is in and whichever thread opened it."""
+    if is_changed(connection):
+        discard(connection.connection)
+    with contextlib.suppress(Exception), shared(connection):
         connection.close()
+
+
+@contextlib.contextmanager
+def shared(connection: Any) -> Iterator[None]:
+    """Allow this thread to use a connection of another thread."""
+    connection.inc_thread_sharing()
+    try:
+        yield
+    finally:
+        connection.dec_thread_sharing()
+
+
+def abandon(connection: Any) -> None:
+    """Close a connection of this thread whatever state it is in; the next use opens a fresh one."""
+    close(connection)
     with contextlib.suppress(AttributeError):
         del connections[connection.alias]
 

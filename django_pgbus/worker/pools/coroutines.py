@@ -6,19 +6,20 @@ import asyncio
 import contextlib
 import threading
 import time
+from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from contextvars import Context
 from typing import Any, Final
 from weakref import WeakSet
 
 from asgiref.sync import sync_to_async
-from django.db import connections
 
 from django_pgbus.postgres.leftovers import is_left_open
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import sync_calls
 from django_pgbus.tasks.executor import announce
-from django_pgbus.worker.hygiene import tidy
+from django_pgbus.tasks.scope import Scope, of_async_job, outside_job
+from django_pgbus.worker import helper_threads, interception
+from django_pgbus.worker.hygiene import JobContext, find_connections, tidy
 
 TIDY_EVERY: Final = 1.0  # seconds, under a load that never ends
 
@@ -45,6 +46,8 @@ class CoroutinePool:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._lock = threading.Lock()
         self._tasks: dict[Delivery, asyncio.Task[None]] = {}
+        self._scopes: dict[Delivery, Scope] = {}
+        self._contexts: deque[JobContext] = deque()  # not in use; jobs that run at once must not share a cache client
         self._stopped = False
         self.pending = 0
         self._tidied = 0.0
@@ -80,16 +83,23 @@ class CoroutinePool:
     def _cancel(self, delivery: Delivery) -> None:
         if (task := self._tasks.get(delivery)) and self._loop is not None:
             # Soon: a task that is cancelled before its first step never runs, and nobody would tell its end.
-            self._loop.call_soon(task.cancel)
+            self._loop.call_soon(self._interrupt, task, self._scopes[delivery])
+
+    @staticmethod
+    def _interrupt(task: asyncio.Task[None], scope: Scope) -> None:
+        task.cancel()
+        if scope.stoppable:
+            scope.stop()
 
     def _started(self) -> asyncio.AbstractEventLoop:
         with self._lock:
             if self._loop is None:
+                interception.install()
                 loop = asyncio.new_event_loop()
                 sync_calls.track(loop)
                 name = f"pgbus-{self._name}-async"
                 try:
-                    threading.Thread(target=self._go_on, args=[loop], name=name, daemon=True).start()
+                    outside_job(threading.Thread(target=self._go_on, args=[loop], name=name, daemon=True).start)
                 except RuntimeError:
                     loop.close()
                     raise
@@ -119,14 +129,25 @@ class CoroutinePool:
 
     def _begin(self, delivery: Delivery, prepared: Any, number: int | None) -> None:
         assert self._loop is not None
-        # An empty context: nothing of one job is seen by another.
-        self._tasks[delivery] = self._loop.create_task(self._wrapped(delivery, prepared, number), context=Context())
+        try:
+            jobs = self._contexts.pop()
+        except IndexError:
+            jobs = JobContext()
+        self._scopes[delivery] = Scope()
+        run = self._wrapped(delivery, prepared, number, jobs)
+        self._tasks[delivery] = self._loop.create_task(run, context=jobs.context.copy())
 
-    async def _wrapped(self, delivery: Delivery, prepared: Any, number: int | None) -> None:
+    async def _wrapped(self, delivery: Delivery, prepared: Any, number: int | None, jobs: JobContext) -> None:
+        scope = self._scopes[delivery]
+        of_async_job.set(scope)
         try:
             await self._run(prepared)
         finally:
+            of_async_job.set(None)
+            helper_threads.release(scope)
+            self._contexts.append(jobs)
             self._tasks.pop(delivery, None)
+            self._scopes.pop(delivery, None)
             if number is not None:
                 self._running(number, 0)
             with self._lock:
@@ -134,7 +155,8 @@ class CoroutinePool:
                 if number is not None:
                     self._free.append(number)
             now = time.monotonic()
-            if not self._tasks or now - self._tidied > TIDY_EVERY or any(map(is_left_open, self._connections)):
+            is_due = not self._tasks or scope.set_aside or now - self._tidied > TIDY_EVERY
+            if is_due or any(map(is_left_open, self._connections)):
                 self._tidied = now
                 # Sync ORM calls of async code run in asgiref's own thread; so must the tidying.
                 with contextlib.suppress(Exception, asyncio.CancelledError):
@@ -142,5 +164,15 @@ class CoroutinePool:
 
     def _tidy(self) -> None:
         in_use = any(pool._tasks and not pool._stopped for pool in list(_pools))
+        find_connections()
         tidy(idle=not in_use, in_use=in_use)
-        self._connections = connections.all()
+        self._connections = find_connections()
+        if not self._tasks:
+            self._close_caches()
+
+    def _close_caches(self) -> None:
+        with contextlib.suppress(IndexError):  # The loop has taken the rest for new jobs.
+            for _ in range(len(self._contexts)):
+                jobs = self._contexts.popleft()
+                jobs.close_caches()
+                self._contexts.append(jobs)

@@ -14,7 +14,7 @@ from queue import SimpleQueue
 
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.executor import announce
-from django_pgbus.worker.hygiene import tidy
+from django_pgbus.worker.hygiene import adopt_thread, tidy
 
 
 class ThreadPool:
@@ -116,11 +116,13 @@ class ThreadPool:
 
     def _work(self, number: int) -> None:
         take, run, running = self._buffer.popleft, self._run, self._running
+        jobs = adopt_thread()
         while True:
             try:
                 delivery = take()
             except IndexError:
                 _tidy(idle=True)
+                jobs.close_caches()
                 with self._lock:
                     if self._buffer:  # It came while this thread tidied up.
                         continue

@@ -1,0 +1,54 @@
+"""End the statement that a session is running."""
+
+from __future__ import annotations
+
+import contextlib
+import select
+import time
+from typing import Any, Final
+
+import psycopg
+from psycopg.pq import TransactionStatus
+
+CANCEL_TIMEOUT: Final = 2.0  # seconds for the server to accept a cancel request
+CANCEL_AGAIN: Final = 0.2  # seconds; the server ignores a request that arrives before the statement
+CANCEL_FOR: Final = 5.0  # seconds after which a statement counts as not cancellable
+CLIENT_CHECK_MS: Final = 100
+
+# Behind a pooler the backend is not the one that the client was told, and the setting would reach other clients.
+_CHECK_CLIENT: Final = """
+    SELECT set_config('client_connection_check_interval', '%d', false)
+    WHERE pg_backend_pid() = %d AND current_setting('client_connection_check_interval') = '0'
+"""
+
+
+def is_running(session: Any) -> bool:
+    """Return whether a statement was sent and its result has not been read."""
+    return bool(session.pgconn.transaction_status == TransactionStatus.ACTIVE)
+
+
+def cancel(session: Any) -> None:
+    """Ask the server to cancel the running statement. May be called from any thread."""
+    with contextlib.suppress(psycopg.Error):
+        session.cancel_safe(timeout=CANCEL_TIMEOUT)
+
+
+def cancel_abandoned(session: Any) -> None:
+    """Cancel a statement whose result nobody waits for any more, and return when the server has ended it."""
+    pgconn, deadline = session.pgconn, time.monotonic() + CANCEL_FOR
+    with contextlib.suppress(psycopg.Error):
+        readable = select.poll()
+        readable.register(pgconn.socket, select.POLLIN)
+        pgconn.consume_input()
+        while pgconn.is_busy() and time.monotonic() < deadline:
+            cancel(session)
+            again = time.monotonic() + CANCEL_AGAIN
+            while pgconn.is_busy() and time.monotonic() < again:
+                readable.poll(CANCEL_AGAIN * 1000)
+                pgconn.consume_input()
+
+
+def end_with_client(session: Any) -> None:
+    """Make the server end this session's statement when the process dies. By default it runs on, and may commit."""
+    # Sent through libpq, so that no transaction begins and a server that refuses the setting raises nothing.
+    session.pgconn.exec_((_CHECK_CLIENT % (CLIENT_CHECK_MS, session.pgconn.backend_pid)).encode())

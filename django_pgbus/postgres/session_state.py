@@ -1,0 +1,140 @@
+"""
+Track whether jobs have changed a database session, by reading the statements that they send.
+
+Asking the server would cost every job a round trip. A false positive costs one reconnect.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Any, Final
+
+from django_pgbus.postgres.cancelling import is_running
+
+LONGEST_CACHED: Final = 8192  # characters of a statement
+
+_FLAGS: Final = re.IGNORECASE | re.DOTALL
+_ORM: Final = ('SELECT "', 'INSERT INTO "', 'UPDATE "', 'DELETE FROM "', 'SAVEPOINT "', 'RELEASE SAVEPOINT "')
+_LITERAL_OR_COMMENT: Final = re.compile(r"""\bE'(?:[^'\\]|\\.)*+'|'[^']*+'|"[^"]*+"|--[^\n]*+|/\*.*?\*/""", _FLAGS)
+_COMMAND: Final = re.compile(
+    r"""(?:^|;)\s*+(?:
+        SET\s++(?!LOCAL\s|TRANSACTION\s|CONSTRAINTS\s)
+        | (?:RESET|DISCARD|LISTEN|PREPARE|LOAD|DO|CALL)\b
+        | DECLARE\s[^;]*?\bWITH\s+HOLD\b
+        | CREATE\s+(?:OR\s+REPLACE\s+)?(?:(?:GLOBAL|LOCAL)\s+)?TEMP(?:ORARY)?\s(?![^;]*\bON\s+COMMIT\s+DROP\b)
+        | UPDATE\s+(?:pg_catalog\.)?pg_settings\b
+    )
+    | \bINTO\s+(?:(?:GLOBAL|LOCAL)\s+)?TEMP(?:ORARY)?\s
+    | \bpg_temp\b
+    | \b(?:pg_(?:try_)?advisory_lock(?:_shared)?|setseed|set_limit|dblink_connect)"?\s*\(
+    """,
+    _FLAGS | re.VERBOSE,
+)
+_SET_CONFIG: Final = re.compile(r'\bset_config"?\s*\(', _FLAGS)
+_PARENTHESIS: Final = re.compile(r"[()]")
+_IS_LOCAL: Final = re.compile(r",\s*true\s*$", _FLAGS)
+# A function that is called on its own, as in `SELECT set_tenant(7)`, may change the session in its body.
+_LONE_CALL: Final = re.compile(r'(?:^|;)\s*+SELECT\s+(?:\*\s+FROM\s+)?([\w."]++)\s*\((?![^;]*\bFROM\b)', _FLAGS)
+_HARMLESS: Final = re.compile(
+    r"""(?:pg_catalog\.)?(?:
+        (?:pg|pgbus|txid|current|to|json|jsonb|array)_\w+ | \w+_timestamp | set_config | now | version | nextval | currval
+        | setval | lastval | coalesce | cast | exists | count | random | gen_random_uuid | generate_series | unnest
+    )""",
+    _FLAGS | re.VERBOSE,
+)
+_ONLY_SEARCH_PATH: Final = re.compile(r"SET search_path = [^;]*")
+
+
+@dataclass(slots=True)
+class SessionState:
+    """What jobs have done to one session."""
+
+    changed: bool = False
+    cursors: list[tuple[Any, Any]] = field(default_factory=list)  # server-side cursors, each with its job's scope
+    # django-tenants sends `SET search_path` before its queries, so that statement alone is no change there.
+    has_tenants: bool = False
+    search_path: str | None = None  # the last such statement
+    search_path_changed: bool = False
+
+    def is_change(self, sql: str) -> bool:
+        """Return whether a statement changes the session in a way that only a new session undoes."""
+        if self.has_tenants and _ONLY_SEARCH_PATH.fullmatch(sql):
+            self.search_path_changed |= self.search_path not in {None, sql}
+            self.search_path = sql
+            return False
+        return changes_session(sql)
+
+    def has_open_cursors(self) -> bool:
+        """Return whether a job that is still running has a server-side cursor open."""
+        return any(not cursor.closed and not scope.closed for cursor, scope in self.cursors)
+
+    def close_cursors(self) -> None:
+        """Close the server-side cursors of jobs that have ended."""
+        cursors, self.cursors = self.cursors, []
+        for cursor, scope in cursors:
+            if scope.closed:
+                with contextlib.suppress(Exception):  # The session is broken, and its cursors are gone.
+                    cursor.close()
+            elif not cursor.closed:
+                self.cursors.append((cursor, scope))
+
+
+def state_of(session: Any) -> SessionState | None:
+    """Return the state of a psycopg connection, or None if no job has used it through Django."""
+    return getattr(session, "pgbus_state", None)
+
+
+def mark_changed(session: Any) -> None:
+    """Record that the session must not serve another job."""
+    session.pgbus_state.changed = True
+    # A pool replaces an expired connection when it comes back, also if the job itself returns it.
+    session._expire_at = 0.0
+
+
+def discard(session: Any) -> None:
+    """Release the session's locks now. After a close, the server does so only some time later."""
+    with contextlib.suppress(Exception):
+        if not is_running(session):
+            session.rollback()
+            session.pgconn.exec_(b"DISCARD ALL")
+
+
+def changes_session(sql: str) -> bool:
+    """Return whether a statement may leave something in its session after the transaction."""
+    if (
+        sql.startswith(_ORM)
+        and ";" not in sql
+        and "advisory" not in (lower := sql.lower())
+        and "set_config" not in lower
+    ):
+        return False
+    return _cached(sql) if len(sql) <= LONGEST_CACHED else _changes_session(sql)
+
+
+def _changes_session(sql: str) -> bool:
+    code = _LITERAL_OR_COMMENT.sub(_blank, sql)
+    return bool(
+        _COMMAND.search(code)
+        or any(not _IS_LOCAL.search(_arguments(code, call.end())) for call in _SET_CONFIG.finditer(code))
+        or any(not _HARMLESS.fullmatch(name.replace('"', "")) for name in _LONE_CALL.findall(code))
+    )
+
+
+_cached: Final = lru_cache(maxsize=512)(_changes_session)
+
+
+def _blank(found: re.Match[str]) -> str:
+    return found[0] if found[0].startswith('"') else " "
+
+
+def _arguments(code: str, start: int) -> str:
+    """Return the text from `start` to the parenthesis that closes the call."""
+    depth = 1
+    for found in _PARENTHESIS.finditer(code, start):
+        depth += 1 if found[0] == "(" else -1
+        if not depth:
+            return code[start : found.start()]
+    return ""

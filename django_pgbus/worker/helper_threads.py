@@ -1,0 +1,206 @@
+"""
+The database connections of helper threads: threads that a job starts, and threads of executors that it submits calls to.
+
+An executor's thread serves many jobs in turn; asgiref's serves all async jobs of the process. When a call changes a
+session or leaves a transaction open, that connection is set aside for the job's later calls and closed when the job
+ends. The other jobs get a new connection.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import CancelledError
+from dataclasses import dataclass, field
+from typing import Any, Final, TypeVar
+
+from django.db import connections
+
+from django_pgbus.postgres import leftovers
+from django_pgbus.postgres.session_state import state_of
+from django_pgbus.tasks.scope import Scope, here
+
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class Helper:
+    """A helper thread that has opened connections."""
+
+    in_use: threading.Lock | None  # held during each call of an executor; None if the thread may use them at any time
+    scope: Scope
+    connections: set[Any] = field(default_factory=set)
+
+
+class _Executing(threading.local):
+    def __init__(self) -> None:
+        self.in_use = threading.Lock()
+        self.in_call = False
+        self.tidies_itself = False
+
+
+helpers: Final[dict[threading.Thread, Helper]] = {}
+retired: Final[deque[Any]] = deque()  # connections that no thread can reach any more, to be closed
+
+_executing: Final = _Executing()
+_lock: Final = threading.Lock()  # guards `helpers` and `Scope.set_aside`
+
+
+def in_call() -> bool:
+    """Return whether this thread runs a call that a job has submitted to an executor."""
+    return _executing.in_call
+
+
+def note_connected(connection: Any, scope: Scope) -> None:
+    """Record a connection that this helper thread has opened for a job."""
+    if _executing.tidies_itself or connections[connection.alias] is not connection:
+        return
+    with _lock:
+        new = Helper(_executing.in_use if _executing.in_call else None, scope)
+        helpers.setdefault(threading.current_thread(), new).connections.add(connection)
+
+
+def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, tidies_itself: bool) -> T:
+    """
+    Run a call that a job has submitted to an executor, in the executor's thread.
+
+    before_stop: the job had not been stopped when it submitted the call.
+    tidies_itself: `hygiene.tidy()` runs in this thread.
+    """
+    if before_stop and scope.stopped:
+        raise CancelledError("The job that submitted this call was stopped.")
+    thread = threading.current_thread()
+    with _executing.in_use:
+        _executing.in_call, _executing.tidies_itself = True, tidies_itself
+        if helper := helpers.get(thread):
+            helper.scope = scope
+        with _lock:
+            own = scope.set_aside.pop(thread, {})
+        displaced = {alias: connections[alias] for alias in own}
+        for alias, connection in own.items():
+            connections[alias] = connection
+        tenants = _enter_tenants(scope)
+        here.scope, here.before_stop = scope, before_stop
+        scope.threads[thread] = time.monotonic()
+        try:
+            return call()
+        finally:
+            del scope.threads[thread]
+            here.scope, here.before_stop, _executing.in_call = None, False, False
+            _set_aside(scope, thread, displaced, tenants)
+
+
+def _enter_tenants(scope: Scope) -> dict[str, tuple[Any, bool]]:
+    """Select the job's tenants (django-tenants) and return those that were selected before."""
+    before = {each.alias: _tenant(each) for each in connections.all(initialized_only=True) if _has_tenants(each)}
+    for alias, tenant in scope.tenants.copy().items():
+        connections[alias].set_tenant(*tenant)
+    return before
+
+
+def _leave_tenant(scope: Scope, connection: Any, before: tuple[Any, bool] | None) -> None:
+    if (tenant := _tenant(connection)) == before:
+        return
+    scope.tenants[connection.alias] = tenant
+    if before is None:
+        connection.set_schema_to_public()
+    else:
+        connection.set_tenant(*before)
+
+
+def _has_tenants(connection: Any) -> bool:
+    return hasattr(connection, "set_schema_to_public")
+
+
+def _tenant(connection: Any) -> tuple[Any, bool]:
+    return connection.tenant, connection.include_public_schema
+
+
+def _set_aside(scope: Scope, thread: threading.Thread, displaced: dict[str, Any], tenants: dict[str, Any]) -> None:
+    own = {}
+    for connection in connections.all(initialized_only=True):
+        alias = connection.alias
+        if _has_tenants(connection):
+            _leave_tenant(scope, connection, tenants.get(alias))
+        if alias in displaced or leftovers.is_changed(connection) or leftovers.is_left_open(connection):
+            own[alias] = connection
+            connections[alias] = displaced.get(alias) or _stand_in(alias)
+    if own:
+        with _lock:
+            if helper := helpers.get(thread):
+                helper.connections.difference_update(own.values())
+            scope.set_aside[thread] = own
+        if scope.closed:
+            release(scope)
+
+
+def _stand_in(alias: str) -> Any:
+    """Return a new connection that bypasses Django's pool: the jobs that hold the pool's may need this thread to end."""
+    connection: Any = connections.create_connection(alias)
+    if connection.settings_dict["OPTIONS"].get("pool"):
+        options = {name: value for name, value in connection.settings_dict["OPTIONS"].items() if name != "pool"}
+        connection.settings_dict = {**connection.settings_dict, "OPTIONS": options}
+        connection.pgbus_stand_in = True
+    return connection
+
+
+def drop_stand_ins() -> bool:
+    """Let this thread use Django's pool again. Return whether a connection was replaced."""
+    if not _executing.tidies_itself:
+        return False
+    stand_ins = [each for each in connections.all(initialized_only=True) if hasattr(each, "pgbus_stand_in")]
+    for connection in stand_ins:
+        leftovers.abandon(connection)
+    return bool(stand_ins)
+
+
+def release(scope: Scope) -> None:
+    """Record that a job has ended. The next sweep closes the connections that were set aside for it."""
+    scope.closed = True
+    if scope.set_aside:
+        with _lock:
+            for own in scope.set_aside.values():
+                retired.extend(own.values())
+                own.clear()
+
+
+def sweep(*, idle: bool) -> None:
+    """Close the connections of ended jobs and ended threads, and treat those of waiting threads as after a request."""
+    for thread, helper in helpers.copy().items():
+        if not thread.is_alive():
+            with _lock:
+                if helpers.pop(thread, None):
+                    retired.extend(helper.connections)
+        elif helper.scope.closed and helper.in_use is not None and helper.in_use.acquire(blocking=False):
+            try:
+                _refresh(thread, helper, idle=idle)
+            finally:
+                helper.in_use.release()
+    for _ in range(len(retired)):
+        try:
+            connection = retired.popleft()
+        except IndexError:  # Another thread sweeps too.
+            return
+        if (state := state_of(connection.connection)) and state.has_open_cursors():
+            retired.append(connection)  # Another async job began to iterate before the session was changed.
+        else:
+            leftovers.close(connection)
+
+
+def _refresh(thread: threading.Thread, helper: Helper, *, idle: bool) -> None:
+    for connection in helper.connections:
+        if state := state_of(connection.connection):
+            state.close_cursors()
+            if state.cursors:
+                continue
+        connection.queries_log.clear()
+        settings = connection.settings_dict
+        if idle or settings["CONN_MAX_AGE"] != 0 or connection.errors_occurred or settings["OPTIONS"].get("pool"):
+            with contextlib.suppress(Exception), leftovers.shared(connection):
+                connection.close_if_unusable_or_obsolete()
+    if all(connection.connection is None for connection in helper.connections):
+        with _lock:
+            helpers.pop(thread, None)

@@ -1,0 +1,186 @@
+"""
+Record in a job's scope what the job starts, by wrapping the functions that start it.
+
+Python and psycopg have no hooks for this. The wrappers are installed only in processes that run jobs, and they pass
+calls from outside a job through unchanged.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import CancelledError, ThreadPoolExecutor
+from functools import partial, wraps
+from multiprocessing.process import BaseProcess
+from typing import Any, Final
+
+import psycopg
+from asgiref.sync import SyncToAsync
+from django.db.backends.base import base
+from django.db.backends.signals import connection_created
+
+from django_pgbus.postgres import cancelling
+from django_pgbus.postgres.session_state import SessionState, mark_changed, state_of
+from django_pgbus.tasks import programs
+from django_pgbus.tasks.scope import Scope, current, here, outside_job
+from django_pgbus.worker import helper_threads
+
+_installed: Final = threading.Event()
+_installing: Final = threading.Lock()
+
+
+def install() -> None:
+    """Install the wrappers, once per process."""
+    with _installing:
+        if _installed.is_set():
+            return
+        _installed.set()
+        _wrap(subprocess.Popen, "__init__", _start_program)
+        _wrap(BaseProcess, "start", _start_process)
+        _wrap(threading.Thread, "start", _start_thread)
+        _wrap(ThreadPoolExecutor, "submit", _submit)
+        _wrap(psycopg.Connection, "wait", _wait)
+        _wrap(psycopg.Cursor, "execute", _execute)
+        _wrap(psycopg.Cursor, "executemany", _execute)
+        _wrap(psycopg.ServerCursor, "execute", _declare)
+        connection_created.connect(_connected, dispatch_uid="pgbus.interception")
+
+
+def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
+    original = getattr(owner, name)
+
+    @wraps(original)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        scope = current()
+        return original(*args, **kwargs) if scope is None else in_job(scope, original, *args, **kwargs)
+
+    setattr(owner, name, wrapper)
+
+
+def _refuse_if_outlived(scope: Scope) -> None:
+    """Keep a call in an executor from working on beside the retry of its stopped job."""
+    if scope.finished and here.before_stop:
+        raise CancelledError("The job that submitted this call was stopped.")
+
+
+# --- programs and threads -------------------------------------------------------------------------------
+
+
+def _start_program(scope: Scope, original: Any, popen: Any, /, *args: Any, **kwargs: Any) -> None:
+    _refuse_if_outlived(scope)
+    env = kwargs.get("env")
+    # `env` is Popen's eleventh parameter. An environment without PATH is minimal on purpose, and stays so.
+    if len(args) < 11 and (env is None or "PATH" in env):
+        kwargs["env"] = {**(os.environ if env is None else env), programs.MARK: scope.mark()}
+    try:
+        original(popen, *args, **kwargs)
+    finally:
+        if pid := getattr(popen, "pid", None):
+            scope.add_program(pid)
+
+
+def _start_process(scope: Scope, original: Any, process: Any, /) -> None:
+    _refuse_if_outlived(scope)
+    original(process)
+    scope.add_program(process.pid)
+
+
+def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
+    run, was_replaced = thread.run, "run" in vars(thread)
+
+    def run_in_scope() -> None:
+        if was_replaced:
+            thread.run = run
+        else:
+            vars(thread).pop("run", None)
+        here.scope = scope
+        scope.threads[thread] = time.monotonic()
+        try:
+            run()
+        finally:
+            scope.threads.pop(thread, None)
+
+    thread.run = run_in_scope
+    return original(thread, *args, **kwargs)
+
+
+def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args: Any, **kwargs: Any) -> Any:
+    if type(executor).__name__ == "InterpreterPoolExecutor":  # It pickles the call.
+        return original(executor, function, *args, **kwargs)
+    call = partial(
+        helper_threads.run_for,
+        scope,
+        partial(function, *args, **kwargs),
+        before_stop=not scope.stopped and not scope.closed,
+        tidies_itself=executor is SyncToAsync.single_thread_executor,
+    )
+    return outside_job(partial(original, executor, call))  # A thread that this starts will serve other jobs too.
+
+
+# --- statements -----------------------------------------------------------------------------------------
+
+
+def _connected(*, connection: Any, **kwargs: Any) -> None:
+    if (scope := current()) is None:
+        return
+    if not here.runs_jobs:
+        helper_threads.note_connected(connection, scope)
+    session = connection.connection
+    if isinstance(session, psycopg.Connection) and state_of(session) is None:
+        vars(session)["pgbus_state"] = SessionState(has_tenants=hasattr(connection, "set_schema_to_public"))
+        cancelling.end_with_client(session)
+
+
+def _wait(scope: Scope, original: Any, session: Any, /, *args: Any, **kwargs: Any) -> Any:
+    try:
+        scope.statements[session] = object()
+        return original(session, *args, **kwargs)
+    except BaseException as error:
+        # An interrupt ends only the wait. Closing the connection would not end the statement either.
+        if not isinstance(error, psycopg.Error) and cancelling.is_running(session):
+            cancelling.cancel_abandoned(session)
+        raise
+    finally:
+        with scope.cancelling:
+            scope.statements.pop(session, None)
+
+
+def _execute(scope: Scope, original: Any, cursor: Any, /, query: Any, *args: Any, **kwargs: Any) -> Any:
+    _refuse_if_outlived(scope)
+    session = cursor.connection
+    state = state_of(session)
+    if state and not state.changed and state.is_change(_text(query, session)) and _is_the_jobs(scope):
+        mark_changed(session)
+    return original(cursor, query, *args, **kwargs)
+
+
+def _declare(scope: Scope, original: Any, cursor: Any, /, *args: Any, **kwargs: Any) -> Any:
+    if (state := state_of(cursor.connection)) is not None:
+        state.cursors = [*(pair for pair in state.cursors if not pair[0].closed), (cursor, scope)]
+    return _execute(scope, original, cursor, *args, **kwargs)
+
+
+def _text(query: Any, session: Any) -> str:
+    if isinstance(query, str):
+        return query
+    if isinstance(query, bytes):
+        return query.decode(errors="replace")
+    if hasattr(query, "as_string"):
+        return str(query.as_string(session))
+    return "%s".join(getattr(query, "strings", ()))  # a template string
+
+
+def _is_the_jobs(scope: Scope) -> bool:
+    """Return False for what prepares a session for all jobs: a `connection_created` receiver, or a thread of a pool."""
+    if scope.closed and not helper_threads.in_call():
+        return False
+    frame = inspect.currentframe()
+    while frame is not None:
+        if frame.f_code.co_name == "connect" and frame.f_globals is vars(base):
+            return False
+        frame = frame.f_back
+    return True
