@@ -3,7 +3,8 @@ What pgbus announces.
 
 Code sends a signal and does not log: `log/` turns signals into log lines, metrics count them. A receiver that
 raises is logged by Django and changes nothing. Sent by workers unless said; `delivery` is a
-`queues.message.Delivery`.
+`queues.message.Delivery`. `traceback` is the stored text of a failure and `exc_info` the exception to pass to a logger or
+an error tracker; sensitive values are masked in both, but not in `exception`.
 """
 
 from __future__ import annotations
@@ -41,8 +42,8 @@ class Signal(dispatch.Signal):
         return []
 
 
-attempt_failed = Signal()  # delivery, exception, delay (seconds until the next attempt)
-task_dead_lettered = Signal()  # delivery, exception or None, reason
+attempt_failed = Signal()  # delivery, exception, delay (seconds until the next attempt), traceback, exc_info
+task_dead_lettered = Signal()  # delivery, exception or None, reason, traceback, exc_info, logged (by an earlier line)
 task_snoozed = Signal()  # delivery, delay
 task_superseded = Signal()  # delivery
 task_timed_out = Signal()  # delivery, hard
@@ -61,7 +62,7 @@ scrape_failed = Signal()  # section (empty: the whole scrape), exception: it is 
 event_published = Signal()  # topic, event_id, handlers (how many); sent by who publishes, before the commit
 event_unrouted = Signal()  # topic, event_id: no handler matches; sent by who publishes, before the commit
 event_processed = Signal()  # delivery, seconds; before it is stored, like Django's task_finished
-event_failed = Signal()  # delivery, exception, delay (seconds until the next attempt, None: none), traceback (masked)
+event_failed = Signal()  # delivery, exception, delay (seconds until the next attempt, None: none), traceback, exc_info
 event_skipped = Signal()  # delivery, reason (owned, completed, cached), age of the claim in seconds or None
 event_waits = Signal()  # delivery, delay: an earlier delivery of this only copy may still run; no attempt
 claim_taken_over = Signal()  # delivery (of the new holder), age in seconds: the holder before it had fallen silent
@@ -83,8 +84,8 @@ range_handled = Signal()  # stream, group, entries, failed, seconds
 range_lost = Signal()  # stream, group, low, high: its lease is another worker's, or it was rewound; not committed
 range_reclaimed = Signal()  # stream, group, low, high, reclaims: its worker had fallen silent
 range_taken_apart = Signal()  # stream, group, low, high, count: it had ended its workers, each entry is tried alone
-entry_failed = Signal()  # stream, group, position, exception (path), delay in seconds
-entry_dead_lettered = Signal()  # stream, group, position, exception (path)
+entry_failed = Signal()  # stream, group, position, exception (path), delay in seconds, traceback, exc_info
+entry_dead_lettered = Signal()  # stream, group, position, exception (path), traceback, exc_info
 entries_redriven = Signal()  # count, by; sent by whoever does
 entries_discarded = Signal()  # count, by; sent by whoever does
 route_broken = Signal()  # handler (path), position, exception: the function of route_to failed; its queue is @unrouted
@@ -104,6 +105,7 @@ queue_paused = Signal()  # queue, by; sent by whoever pauses
 queue_resumed = Signal()  # queue, by
 
 # Sent by the supervisor; `name` is the child's, `worker` its uuid.
+worker_started = Signal()  # name, version, database, queues, streams, threads (all strings), processes
 process_started = Signal()  # name, worker, pid
 process_not_started = Signal()  # name, exception, restart (seconds): the system had no process left
 process_recycled = Signal()  # reason; sent by the process itself

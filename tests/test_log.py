@@ -28,17 +28,17 @@ def said(caplog: pytest.LogCaptureFixture) -> list[tuple[int, str]]:
     return [(record.levelno, record.getMessage()) for record in caplog.records]
 
 
-def test_a_failure_names_the_event_and_its_last_one_tells_all(caplog):
+def test_a_failure_names_the_event_and_shows_the_masked_traceback(caplog):
     about = f"shop.handlers.audit #12 on orders.created ({EVENT}) (delivery 3, attempt 2)"
     traceback = "Traceback ...\nValueError: ********\n"
     signals.event_failed.send(None, delivery=COPY, exception=ValueError("secret"), delay=5.0, traceback=traceback)
-    signals.event_failed.send(None, delivery=COPY, exception=ImportError("no 'audit'"), delay=5.0, traceback=traceback)
     signals.event_failed.send(None, delivery=COPY, exception=ValueError("secret"), delay=None, traceback=traceback)
     assert said(caplog) == [
         (logging.WARNING, f"{about} failed: ValueError. Next attempt in 5.0 s."),
-        (logging.WARNING, f"{about} failed: ImportError: no 'audit'. Next attempt in 5.0 s."),
-        (logging.ERROR, f"{about} failed.\nTraceback ...\nValueError: ********"),
+        (logging.ERROR, f"{about} failed."),
     ]
+    assert caplog.text.count(traceback) == 2
+    assert "secret" not in caplog.text
 
 
 def test_a_dead_letter_that_was_not_run_any_more_tells_the_attempts_that_were(caplog):

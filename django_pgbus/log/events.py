@@ -7,6 +7,7 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.log.records import error_label, job_label, line, logger
+from django_pgbus.log.tracebacks import with_traceback
 
 MOST_TOPICS = 1000
 _for_nobody: set[str] = set()  # topics of which it was said that no subscription matches
@@ -33,13 +34,12 @@ def _event_processed(*, delivery: Any, seconds: float, **kwargs: Any) -> None:
 
 
 @line(signals.event_failed)
-def _event_failed(
-    *, delivery: Any, exception: BaseException, delay: float | None, traceback: str, **kwargs: Any
-) -> None:
-    if delay is None:  # As Django does it for the last failure of a task; what is sensitive is masked.
-        logger.error("%s failed.\n%s", job_label(delivery), traceback.rstrip())
+def _event_failed(*, delivery: Any, exception: BaseException, delay: float | None, **kwargs: Any) -> None:
+    label, failure = job_label(delivery), with_traceback(**kwargs)
+    if delay is None:
+        logger.error("%s failed.", label, **failure)
     else:
-        logger.warning("%s failed: %s. Next attempt in %.1f s.", job_label(delivery), error_label(exception), delay)
+        logger.warning("%s failed: %s. Next attempt in %.1f s.", label, error_label(exception), delay, **failure)
 
 
 @line(signals.event_skipped)

@@ -7,16 +7,28 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.log.records import attempts_run, error_label, job_label, line, logger
+from django_pgbus.log.tracebacks import django_reaches_our_handlers, with_traceback
 
 
 @line(signals.attempt_failed)
 def _attempt_failed(*, delivery: Any, exception: BaseException, delay: float, **kwargs: Any) -> None:
-    logger.warning("%s failed: %s. Next attempt in %.1f s.", job_label(delivery), error_label(exception), delay)
+    logger.warning(
+        "%s failed: %s. Next attempt in %.1f s.",
+        job_label(delivery),
+        error_label(exception),
+        delay,
+        **with_traceback(**kwargs),
+    )
 
 
 @line(signals.task_dead_lettered)
-def _task_dead_lettered(*, delivery: Any, exception: BaseException | None, reason: str, **kwargs: Any) -> None:
-    logger.error("%s is a dead letter: %s.", job_label(delivery, attempts_run(delivery, exception)), reason)
+def _task_dead_lettered(
+    *, delivery: Any, exception: BaseException | None, reason: str, logged: bool = False, **kwargs: Any
+) -> None:
+    # An earlier line may have shown the traceback: that of event_failed, or Django's own for a task.
+    shown = logged and (delivery.topic is not None or django_reaches_our_handlers())
+    label = job_label(delivery, attempts_run(delivery, exception))
+    logger.error("%s is a dead letter: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
 
 
 @line(signals.task_snoozed)

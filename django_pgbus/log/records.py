@@ -29,7 +29,7 @@ _announced: ContextVar[tuple[str, dict[str, Any]]] = ContextVar("pgbus_announced
 
 class _WithFields(logging.LoggerAdapter[logging.Logger]):
     def process(self, msg: Any, kwargs: MutableMapping[str, Any]) -> tuple[Any, MutableMapping[str, Any]]:
-        return msg, {**kwargs, "extra": {"pgbus": _fields(*_announced.get())}}
+        return msg, {**kwargs, "extra": {**kwargs.get("extra", {}), "pgbus": _fields(*_announced.get())}}
 
 
 logger = _WithFields(logging.getLogger("django_pgbus"), {})
@@ -68,9 +68,8 @@ def job_label(delivery: Any, attempts: int | None = None) -> str:
 
 
 def error_label(exception: BaseException) -> str:
-    """Return the type of an exception; all of one that tells what is missing in the code, which holds no arguments."""
-    name = type(exception).__name__
-    return f"{name}: {exception}" if isinstance(exception, (ImportError, SyntaxError)) else name
+    """Return the name of an exception's class. Its message may quote a secret, so only the masked traceback shows it."""
+    return type(exception).__name__
 
 
 def line(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]:

@@ -6,6 +6,8 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.log.records import line, logger
+from django_pgbus.log.tracebacks import with_traceback
+from django_pgbus.tasks import sentry
 
 
 @line(signals.stream_created)
@@ -97,12 +99,28 @@ def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: i
 
 @line(signals.entry_failed)
 def _entry_failed(*, stream: str, group: str, position: int, exception: str, delay: float, **kwargs: Any) -> None:
-    logger.warning("%s/%s: entry %d failed with %s, again in %.1f s.", stream, group, position, exception, delay)
+    logger.warning(
+        "%s/%s: entry %d failed with %s, again in %.1f s.",
+        stream,
+        group,
+        position,
+        exception,
+        delay,
+        **with_traceback(**kwargs),
+    )
 
 
 @line(signals.entry_dead_lettered)
 def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: str, **kwargs: Any) -> None:
-    logger.error("%s/%s: entry %d failed with %s and is a dead letter.", stream, group, position, exception)
+    with sentry.reported_once(kwargs.get("exc_info"), {"stream": stream, "group": group, "position": position}):
+        logger.error(
+            "%s/%s: entry %d failed with %s and is a dead letter.",
+            stream,
+            group,
+            position,
+            exception,
+            **with_traceback(**kwargs),
+        )
 
 
 @line(signals.entries_redriven)

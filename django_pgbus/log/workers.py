@@ -58,6 +58,16 @@ def _loop_failed(*, part: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("The %s failed and goes on.", part, exc_info=exception)
 
 
+@line(signals.worker_started)
+def _worker_started(
+    *, name: str, version: str, database: str, queues: str, streams: str, threads: str, processes: int, **kwargs: Any
+) -> None:
+    logger.info(
+        "Starting worker %s: django-pgbus %s, database %s, queues %s, streams %s, threads %s, processes %d.",
+        *(name, version, database, queues or "none", streams or "none", threads or "0", processes),
+    )
+
+
 @line(signals.process_started)
 def _process_started(*, name: str, worker: Any, pid: int, **kwargs: Any) -> None:
     logger.info("Process %s started (pid %d, %s).", name, pid, worker)

@@ -50,6 +50,7 @@ class State:
     id: uuid.UUID = field(default_factory=uuid.uuid4)
     counted: Counted | None = None
     at: float = 0.0
+    complete: frozenset[Metric] = frozenset()  # counters that it has read in full, even if they had no series yet
 
 
 def register() -> None:
@@ -81,7 +82,8 @@ def _send(families: Sequence[Family], state: State) -> State:
     of_kind = {kind: {one.metric: one.numbers() for one in families if one.metric.kind is kind} for kind in Kind}
     gauges = of_kind[Kind.GAUGE]
     counted = {(metric, labels): value for metric, found in of_kind[Kind.COUNTER].items() for labels, value in found}
-    rises = _rises(counted, before, all_are_seen=not any(value for _, value in gauges[LEFT_OUT])) if before else {}
+    all_are_seen = not any(value for _, value in gauges[LEFT_OUT])
+    rises = _rises(counted, before or {}, state.complete if all_are_seen else frozenset())
     for metric, samples in gauges.items():
         for labels, value in samples:
             set_gauge(metric.name, value, _tags(metric, labels))
@@ -89,16 +91,18 @@ def _send(families: Sequence[Family], state: State) -> State:
         set_gauge(name, value, tags)
     for (metric, labels), rise in rises.items():
         increment_counter(metric.name.removesuffix("_total"), rise, _tags(metric, labels))
-    if before:
+    if before is not None:
         finished = sum(rise for (metric, labels), rise in rises.items() if metric == RUNS and labels[-1] in FINISHED)
         set_gauge("pgbus_throughput_rate", finished / max(1.0, now - state.at), {})
-    return State(state.id, {**(before or {}), **counted}, now)  # what could not be read now is sent with the next
+    complete = state.complete.union(of_kind[Kind.COUNTER]) if all_are_seen else frozenset()
+    return State(
+        state.id, {**(before or {}), **counted}, now, complete
+    )  # what could not be read now is sent with the next
 
 
-def _rises(counted: Counted, before: Counted, *, all_are_seen: bool) -> Counted:
-    """Return by how much counters rose. One that is new began at 0, unless it may have been left out before."""
-    metrics = {metric for metric, _ in before} if all_are_seen else set()
-    rises = {key: value - before.get(key, 0) for key, value in counted.items() if key in before or key[0] in metrics}
+def _rises(counted: Counted, before: Counted, complete: frozenset[Metric]) -> Counted:
+    """Return by how much counters rose. A new series began at 0 if its metric was read in full before."""
+    rises = {key: value - before.get(key, 0) for key, value in counted.items() if key in before or key[0] in complete}
     return {key: rise for key, rise in rises.items() if rise > 0}
 
 

@@ -8,19 +8,28 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
+from django_pgbus.tasks.failures import Scrub, describe
 from django_pgbus.tasks.policy import Backoff
 
 # Thirty years: beyond it a number is a mistake, and dates come to an end.
 _TOO_LONG: Final = 1e9
 
 
-def delay(backoff: Backoff | None, exception: BaseException, subject: Any, failures: int, *, path: str) -> float | None:
+def delay(
+    backoff: Backoff | None,
+    exception: BaseException,
+    subject: Any,
+    failures: int,
+    *,
+    path: str,
+    scrub: Scrub | None = None,
+) -> float | None:
     """
     Return the seconds to wait after the n-th failure, or None to give up.
 
     The function of the task or handler decides if it has one, and is taken at its word; `subject` is its TaskResult or
     Event. Where it raises, exits or returns nonsense the default applies, and `backoff_broken` is sent: a mistake there
-    must not lose the job.
+    must not lose the job. `scrub` masks the run's secrets in that signal.
     """
     if backoff is None or subject is None:
         return default_delay(failures)
@@ -28,7 +37,7 @@ def delay(backoff: Backoff | None, exception: BaseException, subject: Any, failu
         answer = backoff(exception, subject)
         return None if answer is None else _seconds(answer)
     except BaseException as error:  # It may be meant for a command line, and exit.
-        signals.backoff_broken.send_robust(sender=None, task=path, exception=error)
+        signals.backoff_broken.send_robust(sender=None, task=path, exception=describe(error, scrub=scrub).exc_info)
         return default_delay(failures)
 
 

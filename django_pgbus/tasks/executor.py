@@ -18,26 +18,29 @@ from collections.abc import Awaitable, Callable
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
+from types import CoroutineType
 from typing import Any, Final, TypeVar
 
-from asgiref.sync import sync_to_async
-from django.db import OperationalError, transaction
+from asgiref.sync import async_to_sync, sync_to_async
+from django.db import DatabaseError, OperationalError, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout
+from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.postgres.leftovers import as_it_was
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import backoff, batch, constraints, lifecycle, sync_calls, tracing
-from django_pgbus.tasks.failures import path_of, readable
+from django_pgbus.tasks import backoff, batch, constraints, lifecycle, sentry, sync_calls, tracing, unstorable
+from django_pgbus.tasks.failures import Described, Scrub, describe, path_of, while_handling
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.tasks.runnable import Call, Runnable, load
+from django_pgbus.tasks.running import history
 from django_pgbus.tasks.watch import Watch
 
 T = TypeVar("T")
 
 CONFLICT_TRIES: Final = 3
+LEASE_POLL: Final = 0.05  # seconds between checks that a coroutine awaited in a job thread still has its lease
 NOT_NOW: Final = 5.0  # seconds until a job is tried again that could not be started, through no fault of its own
 
 
@@ -125,7 +128,9 @@ class Executor:
             if runnable.policy.transactional:
                 return self._run_transactional(run)
             value = self._call(run)
-            encoded = runnable.encoded(value)
+            if type(value) is CoroutineType:
+                value = self._await_returned(run, value)
+            encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
             return self._after(run, error)
         return self._succeeded(run, value, encoded)
@@ -147,7 +152,7 @@ class Executor:
         try:
             await _asay(runnable.abegins(call))
             value = await self._acall(run)
-            encoded = runnable.encoded(value)
+            encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
             # Cancelled, whatever it raises then: a clean-up may fail, a library raise an error of its own instead.
             if (instead := _cancelled(run)) is not None:
@@ -188,6 +193,17 @@ class Executor:
                 if calls:
                     await _in_peace(sync_calls.ended(calls))
 
+    def _await_returned(self, run: Run, coroutine: Awaitable[Any]) -> Any:
+        """
+        Await what a sync function returned, as a plain decorator around an async function does.
+
+        Its ORM calls come back to this thread, and so into the transaction of a transactional task.
+        """
+        timeout = run.runnable.policy.timeout
+        left = None if timeout is None else max(0.0, run.began + timeout - time.monotonic())
+        with self._watch.awaiting(run.delivery, left, self._armed):
+            return async_to_sync(_while_leased)(run.delivery, _within(left, coroutine, declared=timeout))
+
     def _run_transactional(self, run: Run) -> Outcome:
         """
         Call the function and settle its message in one transaction: its effects happen exactly once, or not at all.
@@ -202,15 +218,17 @@ class Executor:
                     transaction.on_commit(partial(self._committed, run, committed, hooks), using=database())
                     with as_it_was(database()):
                         value = self._call(run)
-                    encoded = run.runnable.encoded(value)
+                        if type(value) is CoroutineType:
+                            value = self._await_returned(run, value)
+                    encoded = _encoded(run, value)
                     ended = time.monotonic()
                     success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
-                    if not lifecycle.succeed([success], ended):
+                    if not _archived(run, success):
                         raise TaskSuperseded("Another delivery took over; this transaction is rolled back.")
                     run.delivery.ended = True  # A beat that finds it gone has not lost it.
             except BaseException as error:
                 if committed.is_set():
-                    announce(f"on_commit() of {run.delivery.task}", error)
+                    announce(f"on_commit() of {run.delivery.task}", describe(error, scrub=_scrub_of(run)).exc_info)
                     break
                 if not isinstance(error, OperationalError):
                     raise
@@ -284,49 +302,43 @@ class Executor:
     def _failed(self, run: Run, error: BaseException, limit: int) -> Outcome:
         """Return what a failed attempt leads to, whatever else fails meanwhile: another one, or a dead letter."""
         try:
-            return self._judged(run, error, limit)
+            scrub = _scrub_of(run)
+            failure = describe(error, __name__, scrub=scrub)
+            # Django's log line, and that of a receiver which raises, print the exception being handled.
+            return while_handling(failure.exc_info, partial(self._judged, run, error, failure, limit))
         except BaseException as worse:  # What an exception or an argument is to say of itself is the job's own code.
             announce("handling of a failed attempt", worse)
             return self._plainly_failed(run, error)
 
-    def _judged(self, run: Run, error: BaseException, limit: int) -> Outcome:
+    def _judged(self, run: Run, error: BaseException, failure: Described, limit: int) -> Outcome:
         """Return what a failed attempt leads to, as the job's own code wants it, and say so."""
         ended = time.monotonic()
-        delivery = run.delivery
-        entry = self._entry(run, error)
-        runnable, call = run.call.runnable, run.call
+        delivery, runnable, call = run.delivery, run.call.runnable, run.call
         if runnable is not None:
-            runnable.remember(call, entry["exception"], entry["traceback"])
+            runnable.remember(call, failure.path, failure.traceback)
         delay: float | None = None
         reason = "exhausted"
         if delivery.attempts < limit:
-            delay = self._delay(run, error)
+            delay = None if run.returned else self._delay(run, error)
             reason = "retry" if delay is not None else "gave_up"
-        if delivery.topic is not None:
-            _say(
-                signals.event_failed.send_robust,
-                sender=type(self),
-                delivery=delivery,
-                exception=error,
-                delay=delay,
-                traceback=entry["traceback"],
-            )
-        elif delay is not None:
-            _say(signals.attempt_failed.send_robust, sender=type(self), delivery=delivery, exception=error, delay=delay)
-        if delay is None:
-            if runnable is not None:
-                _say(runnable.gives_up, call, error)
-            self._say_dead(delivery, error, reason)
-        return _attempt_over(run, entry, delay, reason, ended)
+        if delay is not None:
+            _announce_attempt(run, error, failure, delay)
+        else:
+            _announce_final(run, error, failure, reason)
+        return _attempt_over(run, self._entry(run, error, failure.traceback), delay, reason, ended)
 
     def _plainly_failed(self, run: Run, error: BaseException) -> Outcome:
         """Return what a failed attempt leads to by the defaults alone: nothing of the job's own code is called again."""
         delivery, runnable = run.delivery, run.call.runnable
         limit = runnable.policy.max_attempts if runnable is not None else get_settings().MAX_ATTEMPTS
         # Not its traceback: nobody can tell any more what in it is sensitive.
-        entry = self._entry_with(run, error, f"{type(error).__name__} (what it led to could not be told)")
-        delay = backoff.default_delay(delivery.attempts) if delivery.attempts < limit else None
-        return _attempt_over(run, entry, delay, "exhausted" if delay is None else "retry", time.monotonic())
+        text = f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
+        entry = self._entry(run, error, text)
+        if delivery.attempts >= limit or run.returned:
+            return _attempt_over(
+                run, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
+            )
+        return _attempt_over(run, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
 
     def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
         """Return a snooze for a run that `part` could not start: handed back, it would be claimed again at once."""
@@ -347,7 +359,7 @@ class Executor:
         failures = run.delivery.attempts
         try:
             subject = runnable.subject_of(run.call) if own is not None and runnable is not None else None
-            return backoff.delay(own, error, subject, failures, path=run.delivery.task)
+            return backoff.delay(own, error, subject, failures, path=run.delivery.task, scrub=_scrub_of(run))
         except BaseException as left:  # Who heard that it is broken has exited.
             announce(signals.RECEIVER, left)
             return backoff.default_delay(failures)
@@ -356,27 +368,25 @@ class Executor:
         """Return the outcome of a message that has no attempt left: it is not run once more."""
         if delivery.attempts <= limit:
             return None
-        self._say_dead(delivery, None, "exhausted")
+        lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
+        with sentry.reported_once(lost, sentry.about_job(delivery)):
+            _say(
+                signals.task_dead_lettered.send_robust,
+                sender=type(self),
+                delivery=delivery,
+                exception=None,
+                reason="exhausted",
+                traceback=_last_traceback(delivery),
+                exc_info=None,
+                logged=False,
+            )
         return GaveUp(
             delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
         )
 
     # --- what is said of a run ------------------------------------------------------------------------
 
-    def _say_dead(self, delivery: Delivery, error: BaseException | None, reason: str) -> None:
-        _say(
-            signals.task_dead_lettered.send_robust,
-            sender=type(self),
-            delivery=delivery,
-            exception=error,
-            reason=reason,
-        )
-
-    def _entry(self, run: Run, error: BaseException) -> dict[str, Any]:
-        text = readable(error, __name__)
-        return self._entry_with(run, error, run.call.runnable.scrubbed(text, run.call) if run.call.runnable else text)
-
-    def _entry_with(self, run: Run, error: BaseException, text: str) -> dict[str, Any]:
+    def _entry(self, run: Run, error: BaseException, text: str) -> dict[str, Any]:
         return {
             "exception": path_of(error),
             "traceback": text,
@@ -392,6 +402,7 @@ class Run:
     executor: Executor
     delivery: Delivery
     call: Call
+    returned: bool = False  # The function returned, but its result cannot be stored: a retry would repeat its effects.
 
     @property
     def runnable(self) -> Runnable:
@@ -410,6 +421,79 @@ class Run:
             return Context().run(self.executor.run, self)
         except BaseException as error:  # An interrupt at the last moment, or a mistake here: never the thread's end.
             return self.executor.without_outcome(self, error)
+
+
+def _announce_attempt(run: Run, error: BaseException, failure: Described, delay: float | None) -> None:
+    sender, delivery = type(run.executor), run.delivery
+    if delivery.topic is not None:
+        _say(
+            signals.event_failed.send_robust,
+            sender=sender,
+            delivery=delivery,
+            exception=error,
+            delay=delay,
+            traceback=failure.traceback,
+            exc_info=failure.exc_info,
+        )
+    elif delay is not None:
+        _say(
+            signals.attempt_failed.send_robust,
+            sender=sender,
+            delivery=delivery,
+            exception=error,
+            delay=delay,
+            traceback=failure.traceback,
+            exc_info=failure.exc_info,
+        )
+
+
+def _announce_final(run: Run, error: BaseException, failure: Described, reason: str) -> None:
+    delivery, runnable = run.delivery, run.call.runnable
+    with sentry.reported_once(failure.exc_info, sentry.about_job(delivery)):
+        _announce_attempt(run, error, failure, None)
+        by_django = runnable is not None and bool(_say(runnable.gives_up, run.call))
+        _say(
+            signals.task_dead_lettered.send_robust,
+            sender=type(run.executor),
+            delivery=delivery,
+            exception=error,
+            reason=reason,
+            traceback=failure.traceback,
+            exc_info=failure.exc_info,
+            logged=by_django or delivery.topic is not None,
+        )
+
+
+def _encoded(run: Run, value: Any) -> str:
+    """Return the result as JSON, or raise InvalidPayload and rule out another attempt."""
+    try:
+        return run.runnable.encoded(value)
+    except BaseException as error:  # A lazy value or a custom mapping runs the project's code here.
+        problem = unstorable.bad_result(error)
+    run.returned = True
+    raise problem
+
+
+def _archived(run: Run, success: Success) -> bool:
+    """Archive a transactional run and return whether it still had its lease. Raises InvalidPayload as `_encoded` does."""
+    try:
+        return bool(lifecycle.succeed([success], success.ended))
+    except DatabaseError as error:
+        if not unstorable.is_refusal(error):
+            raise
+        run.returned = True
+        raise unstorable.refused_result(error) from None
+
+
+def _scrub_of(run: Run) -> Scrub | None:
+    """Return the function that masks the secrets of a run, or None if it declares none."""
+    runnable = run.call.runnable
+    return partial(runnable.scrubbed, call=run.call) if runnable is not None and runnable.policy.sensitive else None
+
+
+def _last_traceback(delivery: Delivery) -> str:
+    errors = history(delivery.errors).errors
+    return f"{errors[-1].exception_class_path}: {errors[-1].traceback}" if errors else ""
 
 
 def _not_started(delivery: Delivery) -> Superseded | HandBack | None:
@@ -463,12 +547,13 @@ def announce(part: str, error: BaseException) -> None:
         signals.loop_failed.send_robust(sender=Executor, part=part, exception=error)
 
 
-def _say(say: Callable[..., Any], *args: Any, **kwargs: Any) -> None:
+def _say(say: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     """Call what sends a signal. Its receivers hear what a run has come to; one that exits does not change it."""
     try:
-        say(*args, **kwargs)
+        return say(*args, **kwargs)
     except BaseException as left:  # send_robust() catches what is an Exception.
         announce(signals.RECEIVER, left)
+        return None
 
 
 async def _asay(saying: Awaitable[None]) -> None:
@@ -492,7 +577,19 @@ async def _in_peace(call: Awaitable[T]) -> T:
                 raise
 
 
-async def _within(seconds: float | None, call: Awaitable[T]) -> T:
+async def _while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
+    """Await `call`. Cancel it and raise TaskSuperseded once another delivery has taken over."""
+    pending = asyncio.ensure_future(call)
+    while not pending.done():
+        if delivery.superseded:
+            pending.cancel()
+            await asyncio.gather(pending, return_exceptions=True)
+            raise TaskSuperseded("Another delivery took over.")
+        await asyncio.wait([pending], timeout=LEASE_POLL)
+    return pending.result()
+
+
+async def _within(seconds: float | None, call: Awaitable[T], *, declared: float | None = None) -> T:
     if seconds is None:
         return await call
     try:
@@ -500,5 +597,5 @@ async def _within(seconds: float | None, call: Awaitable[T]) -> T:
             return await call
     except TimeoutError as error:
         if scope.expired():
-            raise TaskTimeout(f"The task ran longer than its timeout of {seconds:g} s.") from error
+            raise TaskTimeout(f"The task ran longer than its timeout of {declared or seconds:g} s.") from error
         raise

@@ -59,13 +59,14 @@ def _is_written(level: int) -> bool:
     while logger is not None:
         for handler in logger.handlers:
             handlers += 1
-            if level >= handler.level and (settings.DEBUG or not _asks_for_debug(handler)):
+            if level >= handler.level and (settings.DEBUG or not asks_for_debug(handler)):
                 return True
         logger = logger.parent if logger.propagate else None
     return not handlers and logging.lastResort is not None and level >= logging.lastResort.level
 
 
-def _asks_for_debug(handler: logging.Handler) -> bool:
+def asks_for_debug(handler: logging.Handler) -> bool:
+    """Return whether the handler writes only when DEBUG is on."""
     return any(type(one) is RequireDebugTrue for one in handler.filters)
 
 

@@ -108,10 +108,10 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
     result = MaskedTaskResult(
         task=stored_task(found, alias),
         id=str(found.id),
-        status=STATUS[found.state],
+        status=_status(found),
         enqueued_at=moment(found.enqueued_at),
         started_at=moment(past.first_started_at or found.started_at),
-        last_attempted_at=moment(found.started_at or _last_start(past)),
+        last_attempted_at=moment(found.started_at or past.last_started_at),
         finished_at=moment(found.finished_at),
         args=args,
         kwargs=kwargs,
@@ -137,6 +137,12 @@ def stored_task(found: Any, alias: str) -> AnyTask:
         return missing_task(found.task, **as_stored)
 
 
+def _status(found: Any) -> TaskResultStatus:
+    """Return the status of a row. A state that a newer release wrote counts as failed if the job has ended."""
+    unknown = TaskResultStatus.READY if found.finished_at is None else TaskResultStatus.FAILED
+    return STATUS.get(found.state, unknown)
+
+
 def _workers(found: Any, past: History) -> list[str]:
     if not found.attempts:
         return []
@@ -145,11 +151,6 @@ def _workers(found: Any, past: History) -> list[str]:
     if found.worker and (found.state in {"running", "succeeded"} or not recorded):
         return [*past.workers(found.attempts - 1), str(found.worker)]
     return past.workers(found.attempts)
-
-
-def _last_start(past: History) -> datetime | None:
-    text = past.entries[-1].get("started_at") if past.entries else None
-    return datetime.fromisoformat(text) if text else None
 
 
 def moment(at: datetime | None) -> datetime | None:

@@ -19,6 +19,8 @@ from django.core.signals import setting_changed
 from django.dispatch import Signal
 from django.utils import timezone
 
+from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
+from django_pgbus.postgres.encoding import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import payload, running
 from django_pgbus.tasks.compat import (
@@ -32,7 +34,7 @@ from django_pgbus.tasks.compat import (
 )
 from django_pgbus.tasks.listeners import is_heard, only_django_listens
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.tasks.masking import loggable, scrubbed
+from django_pgbus.tasks.masking import scrubbed
 from django_pgbus.tasks.policy import Policy, policy_of
 
 
@@ -89,18 +91,8 @@ class Runnable:
         """Say that it begins, from the event loop."""
 
     def encoded(self, value: Any) -> str:
-        """
-        Return the return value as it is stored: nothing of it.
-
-        Raises TypeError for a run that has not taken place: what it was to await or iterate over.
-        """
-        if inspect.iscoroutine(value):
-            value.close()
-        if inspect.isawaitable(value) or inspect.isgenerator(value) or inspect.isasyncgen(value):
-            raise TypeError(
-                f"It returned a {type(value).__name__} that nobody awaits, so nothing was done. Is a decorator around an "
-                "async handler not async itself?"
-            )
+        """Return the return value as it is stored: nothing of it. Raises InvalidPayloadType."""
+        _require_finished(value)
         return "null"
 
     def succeeds(self, call: Call, value: Any) -> None:
@@ -112,8 +104,9 @@ class Runnable:
     def remember(self, call: Call, exception: str, text: str) -> None:
         """Add a failure to what is known of it: the path of the exception and its traceback."""
 
-    def gives_up(self, call: Call, error: BaseException) -> None:
-        """Say that it has failed for good."""
+    def gives_up(self, call: Call) -> bool:
+        """Announce the final failure, which is in sys.exc_info(). Return whether Django was asked to log it."""
+        return False
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return a text, such as a traceback, without what nobody may read."""
@@ -134,8 +127,6 @@ class RunnableTask(Runnable):
         """Decode the arguments."""
         call.args, call.kwargs = payload.decode(call.delivery.payload)
         call.worker = worker
-        if call.delivery.errors is not None:
-            self.subject_of(call)  # A history that cannot be read fails the attempt, and not what follows from it.
 
     def subject_of(self, call: Call) -> Any:
         """Return the result that Django's contract asks for; most runs end without anybody having asked."""
@@ -173,7 +164,17 @@ class RunnableTask(Runnable):
 
     def encoded(self, value: Any) -> str:
         """Return what the result will hold."""
-        return payload.encode_result(value)
+        try:
+            text = payload.encode_result(value)
+        except InvalidPayload:
+            _require_finished(value)
+            raise
+        if not text.isascii() and (missing := first_missing(text)):
+            raise InvalidPayload(
+                f"The return value contains U+{ord(missing):04X}, which the database's encoding {server_encoding()} lacks.",
+                path="result",
+            )
+        return text
 
     def succeeds(self, call: Call, value: Any) -> None:
         """Send Django's signal."""
@@ -190,17 +191,13 @@ class RunnableTask(Runnable):
         if (result := self.subject_of(call)) is not None:
             result.errors.append(TaskError(exception_class_path=exception, traceback=text))
 
-    def gives_up(self, call: Call, error: BaseException) -> None:
-        """Send Django's signal, while the error is the one in flight: its log line reads sys.exc_info()."""
+    def gives_up(self, call: Call) -> bool:
+        """Send Django's signal; its log line reads sys.exc_info()."""
         if (result := self.subject_of(call)) is None:
-            return
-        # By the same name: error trackers send the variables of this frame, and none may hold the other any more.
-        error = loggable(error, self.task, call.args, call.kwargs)
-        try:
-            raise error
-        except BaseException:
-            _mark(result, TaskResultStatus.FAILED, None)
-            task_finished.send_robust(self._sender, task_result=result)
+            return False
+        _mark(result, TaskResultStatus.FAILED, None)
+        task_finished.send_robust(self._sender, task_result=result)
+        return True
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return it without the values of sensitive arguments."""
@@ -211,6 +208,20 @@ class RunnableTask(Runnable):
         result = self.subject_of(call)
         _mark(result, TaskResultStatus.SUCCESSFUL, value)
         return result
+
+
+def _require_finished(value: Any) -> None:
+    """Raise InvalidPayloadType if a function returned its work instead of doing it."""
+    if inspect.iscoroutine(value):
+        value.close()
+    if inspect.isawaitable(value):
+        raise InvalidPayloadType(
+            f"The function returned a {type(value).__name__} that was never awaited. Add the missing `await`."
+        )
+    if inspect.isgenerator(value) or inspect.isasyncgen(value):
+        raise InvalidPayloadType(
+            "The function returned a generator, whose body has not run. Remove `yield`, or return a list."
+        )
 
 
 def _mark(result: Any, status: Any, value: Any) -> None:

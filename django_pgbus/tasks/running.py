@@ -20,14 +20,20 @@ class History:
     @property
     def first_started_at(self) -> datetime | None:
         """Return when the oldest remembered attempt began."""
-        if not self.entries or not (text := self.entries[0].get("started_at")):
-            return None
-        return datetime.fromisoformat(text)
+        return _moment(self.entries[0].get("started_at")) if self.entries else None
+
+    @property
+    def last_started_at(self) -> datetime | None:
+        """Return when the latest failed attempt began."""
+        return _moment(self.entries[-1].get("started_at")) if self.entries else None
 
     @property
     def errors(self) -> list[TaskError]:
         """Return the failures as Django shows them."""
-        return [TaskError(exception_class_path=e["exception"], traceback=e["traceback"]) for e in self.entries]
+        return [
+            TaskError(exception_class_path=str(e.get("exception") or ""), traceback=str(e.get("traceback") or ""))
+            for e in self.entries
+        ]
 
     def workers(self, attempts: int) -> list[str]:
         """Return the workers of the attempts so far, one for each; empty where it is no longer known."""
@@ -36,8 +42,16 @@ class History:
 
 
 def history(errors: str | None) -> History:
-    """Return the history stored with a message."""
-    return History(json.loads(errors)) if errors else History()
+    """Return the history stored with a message. What this release does not understand is left out."""
+    entries = json.loads(errors) if errors else None
+    return History([entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else [])
+
+
+def _moment(text: Any) -> datetime | None:
+    try:
+        return datetime.fromisoformat(text)
+    except (TypeError, ValueError):
+        return None
 
 
 def running(

@@ -1,10 +1,26 @@
-"""Log lines of the worker on the terminal, where the project has configured none."""
+"""The output of a worker: its log on the terminal, its start-up line, and flushing before it exits."""
 
 from __future__ import annotations
 
+import contextlib
+import io
 import logging
-from typing import Final
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable
+from functools import partial
+from logging.handlers import QueueHandler
+from typing import Final, NoReturn
 
+from django.db import connections
+
+from django_pgbus import __version__, signals
+from django_pgbus.tasks import sentry
+from django_pgbus.worker.plan import WorkerPlan
+
+FLUSH_SECONDS: Final = 2.0
 LEVELS: Final = {0: logging.WARNING, 1: logging.INFO, 2: logging.DEBUG, 3: logging.DEBUG}  # by --verbosity
 
 
@@ -17,3 +33,80 @@ def log_to_stderr(level: int) -> None:
         handler = logging.StreamHandler()
         handler.setFormatter(logging.Formatter("{asctime} {levelname} {message}", style="{"))
         logger.addHandler(handler)
+
+
+def announce_start(plan: WorkerPlan) -> None:
+    """Send `worker_started`."""
+    process = plan.process
+    signals.worker_started.send_robust(
+        sender=None,
+        name=plan.name,
+        version=__version__,
+        database=_database_label(process.database),
+        queues="; ".join(str(capsule).rpartition(": ")[0] for capsule in process.capsules),
+        streams=", ".join(process.streams),
+        threads="+".join(str(capsule.threads) for capsule in process.capsules),
+        processes=plan.processes,
+    )
+
+
+def _database_label(alias: str) -> str:
+    """Return the alias, name and address of a database. No other setting is read, since those may hold credentials."""
+    given = connections[alias].settings_dict
+    address = ":".join(str(given[part]) for part in ("HOST", "PORT") if given.get(part))
+    name = given.get("NAME") or f"service {given.get('OPTIONS', {}).get('service')}"
+    if any(mark in f"{name}{address}" for mark in ("://", "=", "@")):  # a connection string in the wrong setting
+        return alias
+    return f"{alias} ({name} on {address})" if address else f"{alias} ({name})"
+
+
+def write_whole_lines() -> None:
+    """Make print() write each line at once. A pipe or file gets blocks by default, and a kill loses the last one."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper) and not stream.closed:
+            stream.reconfigure(line_buffering=True)
+
+
+def exit_now(code: int) -> NoReturn:
+    """Call os._exit() after flushing the output. A stuck job may hold a lock, so wait at most FLUSH_SECONDS."""
+    try:
+        # One thread each: a blocked stream must not hold back the others.
+        flushes = (_flush_logging, _flush_stdout, _flush_stderr, partial(sentry.flush, FLUSH_SECONDS))
+        deadline = time.monotonic() + FLUSH_SECONDS
+        for thread in [thread for flush in flushes if (thread := _in_background(flush))]:
+            thread.join(max(0.0, deadline - time.monotonic()))
+    finally:
+        os._exit(code)
+
+
+def _in_background(flush: Callable[[], None]) -> threading.Thread | None:
+    def quietly() -> None:
+        with contextlib.suppress(Exception):  # a closed pipe, for example
+            flush()
+
+    thread = threading.Thread(target=quietly, name="pgbus-flush", daemon=True)
+    try:
+        thread.start()
+    except RuntimeError:  # The interpreter is shutting down, or the system has no thread left.
+        quietly()
+        return None
+    return thread
+
+
+def _flush_stdout() -> None:
+    sys.stdout.flush()
+
+
+def _flush_stderr() -> None:
+    sys.stderr.flush()
+
+
+def _flush_logging() -> None:
+    """Wait for queued records, then flush and close every handler as the interpreter does at exit."""
+    deadline = time.monotonic() + FLUSH_SECONDS / 2
+    loggers = [logging.root, *logging.root.manager.loggerDict.copy().values()]
+    for handler in [handler for logger in loggers for handler in getattr(logger, "handlers", ())]:
+        queue = handler.queue if isinstance(handler, QueueHandler) else None
+        while getattr(queue, "unfinished_tasks", 0) and time.monotonic() < deadline:
+            time.sleep(0.01)
+    logging.shutdown()

@@ -169,7 +169,9 @@ def test_sentry_is_told_nothing_sensitive(sentry):
     traced.login.enqueue("ann", token=traced.SECRET)
     run_enqueued(raise_failures=False)
     (issue,) = sent("event")
-    assert issue["exception"]["values"][-1]["value"] == "ValueError: ann has the bad token ********"
+    (error,) = issue["exception"]["values"]
+    assert (error["type"], error["value"]) == ("ValueError", "ann has the bad token ********")
+    assert error["stacktrace"]["frames"][-1]["function"] == "login"
     assert traced.SECRET not in json.dumps(Kept.items)
 
 
@@ -178,8 +180,8 @@ def test_tags_of_one_run_do_not_reach_the_next(sentry):
     traced.tags.enqueue()
     traced.fails.enqueue("no")
     run_enqueued(include_delayed=True, raise_failures=False)
-    line_of_django, line_of_ours = sent("event")
-    assert "mine" not in {**line_of_django.get("tags", {}), **line_of_ours.get("tags", {})}
+    (issue,) = sent("event")
+    assert "mine" not in issue.get("tags", {})
 
 
 # --- logs ---------------------------------------------------------------------------------------------
@@ -208,11 +210,13 @@ def configured() -> Iterator[io.StringIO]:
 
 
 def test_lines_of_json(configured):
-    traced.fails.enqueue(traced.SECRET)
+    traced.fails.enqueue("no")
+    traced.login.enqueue("ann", token=traced.SECRET)
     run_enqueued(raise_failures=False)
     lines = [json.loads(line) for line in configured.getvalue().splitlines()]
     first = next(line for line in lines if line["logger"] == "django_pgbus")
     shown = json.loads(next(block.text for block in blocks_of("guides/tracing.md") if block.language == "json"))
     assert first.keys() == shown.keys()
     assert (first["signal"], first["task"], first["attempt"]) == ("attempt_failed", f"{traced.__name__}.fails", 1)
-    assert traced.SECRET not in json.dumps(first)
+    assert traced.SECRET not in json.dumps(lines)
+    assert first["traceback"].endswith("ValueError: no")

@@ -357,12 +357,11 @@ class TestRunning:
             assert isinstance(outcome, Success)
             assert [what if isinstance(what, str) else what.topic for what in seen] == ["called", topic]
 
-    def test_a_coroutine_that_nobody_awaits_is_a_failed_attempt(self):
-        """A decorator that is not async around an async handler: the event would count as done."""
+    def test_an_async_handler_under_a_plain_decorator_is_awaited(self):
         publish("examples.lost")
         (outcome,) = run_all()
-        assert isinstance(outcome, GaveUp)
-        assert "It returned a coroutine that nobody awaits, so nothing was done." in outcome.error
+        assert isinstance(outcome, Success)
+        assert [what if isinstance(what, str) else what.topic for what in seen] == ["called", "examples.lost"]
 
     def test_what_it_returns_is_not_kept(self, monkeypatch):
         for value in (object(), {1, 2}, "x" * 3_000_000):

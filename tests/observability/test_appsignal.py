@@ -185,6 +185,13 @@ def test_runs_are_told_with_their_rate(minute: Minute) -> None:
     assert minute.gauges["pgbus_throughput_rate",] == pytest.approx(2 / 60, rel=0.2)
 
 
+def test_the_first_runs_of_an_installation_are_counted(minute: Minute) -> None:
+    state = appsignal.probe(None)
+    a_row(task="shop.pay", number=3)
+    appsignal.probe(appsignal.probe(state))
+    assert minute.counters == {("pgbus_runs", "shop.pay", "default", "succeeded"): 3}
+
+
 def test_of_two_processes_one_sends(minute: Minute, things: dict[str, int]) -> None:
     first = appsignal.probe(None)
     minute.gauges.clear()

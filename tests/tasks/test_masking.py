@@ -115,6 +115,7 @@ def test_the_frames_of_what_is_logged_hold_nothing_sensitive():
     variables: list[str] = []
 
     def look(**kwargs):
+        variables.append(repr(sys.exc_info()[1]))
         frame = sys.exc_info()[2]
         while frame is not None:
             variables.extend(map(repr, frame.tb_frame.f_locals.values()))
@@ -127,5 +128,5 @@ def test_the_frames_of_what_is_logged_hold_nothing_sensitive():
     finally:
         task_finished.disconnect(look)
     assert any("bad token ********" in text for text in variables)
-    assert any("Delivery(" in text for text in variables)
+    assert len(variables) == 1, "the frames have no variables"
     assert "s3cr3t-token" not in "".join(variables)

@@ -232,13 +232,12 @@ class Routing(_Declared, TestCase):
         deliver_published("big", include_delayed=True, raise_failures=False)
         assert DeadLetter.objects.get().topic == "helped/routed"
 
-    def test_a_routed_entry_whose_handler_nobody_awaits_has_failed(self) -> None:
+    def test_a_routed_async_handler_under_a_plain_decorator_is_awaited(self) -> None:
         self.append(3)
         consume_stream("helped", "forgotten")
-        with pytest.raises(TypeError, match="a coroutine that nobody awaits"):
-            deliver_published("forgotten")
-        assert streams.seen == []
-        assert DeadLetter.objects.get().topic == "helped/forgotten"
+        deliver_published("forgotten")
+        assert len(streams.seen) == 1
+        assert not DeadLetter.objects.exists()
 
     def test_of_a_function_with_several_groups_the_one_that_routes_counts(self) -> None:
         consume("helped", group="before", max_attempts=1)(streams.routed)

@@ -1,0 +1,53 @@
+"""Put the traceback of a failure into the log, once."""
+
+from __future__ import annotations
+
+import logging
+import sys
+from typing import Any
+
+from django.conf import settings
+
+from django_pgbus.tasks.compat import task_signals
+from django_pgbus.tasks.listeners import asks_for_debug
+
+
+def with_traceback(traceback: str = "", exc_info: BaseException | None = None, **kwargs: Any) -> dict[str, Any]:
+    """Return the keyword arguments of a log call that shows the failure which a signal carries."""
+    return {"exc_info": exc_info, "extra": {"pgbus_traceback": traceback}}
+
+
+def django_reaches_our_handlers() -> bool:
+    """Return whether Django's line about a failed task is written everywhere that ours is."""
+    ours, djangos = _destinations(logging.getLogger("django_pgbus")), _destinations(task_signals.logger)
+    return bool(ours) and ours <= djangos
+
+
+def _destinations(logger: logging.Logger) -> set[int]:
+    """Return the identities of the streams, or else the handlers, that get an ERROR record of this logger."""
+    if not logger.isEnabledFor(logging.ERROR):
+        return set()
+    handlers: list[logging.Handler] = []
+    current: logging.Logger | None = logger
+    while current is not None:
+        handlers += current.handlers
+        current = current.parent if current.propagate else None
+    if not handlers:
+        return {id(sys.stderr)} if logging.lastResort else set()
+    return {
+        id(getattr(handler, "stream", None) or handler)
+        for handler in handlers
+        if handler.level <= logging.ERROR
+        and not isinstance(handler, logging.NullHandler)
+        and (settings.DEBUG or not asks_for_debug(handler))
+    }
+
+
+def _use_stored_traceback(record: logging.LogRecord) -> bool:
+    """Make formatters print the stored traceback, which is masked and bounded, instead of formatting `exc_info`."""
+    if text := record.__dict__.pop("pgbus_traceback", None):
+        record.exc_text = text.rstrip()
+    return True
+
+
+logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)

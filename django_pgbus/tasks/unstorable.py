@@ -1,0 +1,88 @@
+"""Settle a finished run whose outcome cannot be stored, so that its work is not repeated."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import Final
+
+from django_pgbus import signals
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.tasks import sentry
+from django_pgbus.tasks.failures import describe, path_of
+from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+
+NOT_RETRIED: Final = "The function has already returned, so the job is not retried."
+
+
+def is_temporary(error: BaseException) -> bool:
+    """Return whether writing the same outcome again may succeed."""
+    return is_connection_loss(error) or is_conflict(error) or is_server_trouble(error)
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Return whether the database rejected the values of a statement."""
+    # 22 invalid data, 23 a constraint, 54 a size limit, P0 a trigger
+    return (sqlstate(error) or "").startswith(("22", "23", "54", "P0"))
+
+
+def bad_result(error: BaseException) -> InvalidPayload:
+    """Return the error to record for a return value that could not be encoded."""
+    if isinstance(error, InvalidPayload):
+        error.args = (f"{error} {NOT_RETRIED}",)
+        return error
+    wrapped = InvalidPayload(f"Encoding the return value raised {type(error).__name__}. {NOT_RETRIED}", path="result")
+    wrapped.__cause__ = error
+    return wrapped
+
+
+def refused_result(error: BaseException) -> InvalidPayload:
+    """Return the error to record for a result that the database refused."""
+    return InvalidPayload(f"The database refused to store the result ({_reason(error)}). {NOT_RETRIED}", path="result")
+
+
+def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutOff | GaveUp:
+    """
+    Return what to write instead of an outcome that the database refused with `error`.
+
+    A success becomes a dead letter. A failure stays what it was, without its traceback.
+    """
+    delivery = outcome.delivery
+    if isinstance(outcome, Success):
+        described = describe(refused_result(error))
+        entry = {"exception": described.path, "traceback": described.traceback, "attempt": delivery.attempts}
+        return GaveUp(
+            delivery=delivery, reason="gave_up", error=json.dumps(entry), ran_for=outcome.ran_for, ended=outcome.ended
+        )
+    if outcome.error is None:
+        return outcome
+    entry = json.loads(outcome.error)
+    entry["exception"] = _ascii(str(entry["exception"]))
+    entry["traceback"] = _ascii(f"The database refused to store the traceback ({_reason(error)}); see the worker log.")
+    return replace(outcome, error=json.dumps(entry))
+
+
+def announce_refused(success: Success, error: BaseException) -> None:
+    """Send `task_dead_lettered` for a success whose substitute has been written."""
+    refused, delivery = refused_result(error), success.delivery
+    with sentry.reported_once(refused, sentry.about_job(delivery)):
+        signals.task_dead_lettered.send_robust(
+            sender=None,
+            delivery=delivery,
+            exception=refused,
+            reason="gave_up",
+            traceback=describe(refused).traceback,
+            exc_info=refused,
+            logged=False,
+        )
+
+
+def _reason(error: BaseException) -> str:
+    """Return the database's primary message. Its DETAIL and CONTEXT quote the row, arguments included."""
+    primary = getattr(getattr(error.__cause__ or error, "diag", None), "message_primary", None)
+    return f"{sqlstate(error)}: {primary[:300]}" if primary else path_of(error)
+
+
+def _ascii(text: str) -> str:
+    return text.encode("ascii", "backslashreplace").decode()
