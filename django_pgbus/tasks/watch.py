@@ -12,10 +12,11 @@ import ctypes
 import threading
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
+from django_pgbus.tasks import scope
 
 HARD_MARGIN: Final = 10.0  # seconds between the soft limit and the end of the process
 
@@ -31,6 +32,7 @@ class _Armed:
     held: Held
     deadline: float
     raised: bool = False
+    started: scope.Scope | None = field(default_factory=scope.current)  # its programs and statements
 
 
 class Watch:
@@ -63,6 +65,7 @@ class Watch:
             except (TaskTimeout, TaskSuperseded) as error:
                 pending = error
         _raise_in(me, None)
+        scope.finish()
         if pending is not None:
             raise pending
 
@@ -94,6 +97,8 @@ class Watch:
                 elif not armed.raised and armed.held.superseded:
                     armed.raised = True
                     _raise_in(thread, TaskSuperseded)
+                if armed.raised and armed.started is not None:
+                    armed.started.stop()  # After raising: a job whose program is killed must not go on as if it had ended.
         return stuck
 
     def next_deadline(self) -> float:

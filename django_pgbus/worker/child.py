@@ -16,8 +16,6 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Final
 
-import django
-from django.apps import apps
 from django.utils.module_loading import import_string
 
 from django_pgbus.worker import inheritance, programs
@@ -26,8 +24,10 @@ from django_pgbus.worker.console import log_to_stderr
 from django_pgbus.worker.ledger import Ledger
 from django_pgbus.worker.other_database import use_database
 from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.project import set_up
 from django_pgbus.worker.reports import ReportReader, Reports
 from django_pgbus.worker.shutdown import STOP_SIGNALS, Level
+from django_pgbus.worker.starts import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
 TELL_STACKS: Final = signal.SIGUSR2
@@ -197,14 +197,14 @@ def run(
     threading.Thread(target=_tell_stacks, args=[stacks], name="stacks", daemon=True).start()
     pipe = Reports(reports, board)
     pipe.send(("state", {"state": "starting"}))
-    if not apps.ready:
-        django.setup()
-    inheritance.adopt_start_method(start_method)
-    inheritance.reset_signals_in_forks(STOP_SIGNALS, TELL_STACKS)
-    use_database(plan.database)
-    if plan.log_level is not None:
-        log_to_stderr(plan.log_level)
-    code = import_string(main)(plan, worker, supervisor, pipe, name)
+    with reporting_errors(pipe):
+        set_up(plan.project)
+        inheritance.adopt_start_method(start_method)
+        inheritance.reset_signals_in_forks(STOP_SIGNALS, TELL_STACKS)
+        use_database(plan.database)
+        if plan.log_level is not None:
+            log_to_stderr(plan.log_level)
+        code = import_string(main)(plan, worker, supervisor, pipe, name)
     pipe.send(("leaving", code))
     programs.announce_orderly_exit()
     leave(code)

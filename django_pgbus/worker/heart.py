@@ -12,6 +12,7 @@ from uuid import UUID
 import django_pgbus
 from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.answers import PATIENCE
 from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import Held
@@ -52,7 +53,8 @@ class Heart(ConnectedLoop):
         streams: str = "",
     ) -> None:
         # What is not confirmed in time is given up by this thread, which must not wait for a host that does not answer.
-        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500))
+        patience = max(1.0, min(PATIENCE, plan.beat / 2))
+        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), patience=patience)
         self._plan = plan
         self._worker = worker
         self._supervisor = supervisor

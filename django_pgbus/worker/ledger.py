@@ -37,6 +37,7 @@ class Ledger:
         self.done = 0
         self.timed_out: TimedOut | None = None
         self.leaving: int | None = None
+        self.start_error: tuple[str, bool] | None = None  # see starts.py
         self.declared = False  # the subscriptions of its code are written
         self.ran: frozenset[int] | None = None  # what its board says, read once it has ended
         self._claims: dict[int, tuple[int, bool]] = {}
@@ -49,6 +50,7 @@ class Ledger:
             "state": self._tell,
             "leaving": self._leave,
             "declared": self._declare,
+            "start_error": self._fail_to_start,
         }
 
     def enter(self, message: tuple[Any, ...]) -> None:
@@ -105,6 +107,9 @@ class Ledger:
     def _tell(self, state: dict[str, Any]) -> None:
         self.state = state
         self.states += 1
+
+    def _fail_to_start(self, error: tuple[str, bool]) -> None:
+        self.start_error = error
 
     def _leave(self, code: int) -> None:
         self.leaving = code

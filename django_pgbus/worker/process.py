@@ -316,7 +316,11 @@ class Process:
             self._consumer.wake()
         self._follower.may_claim = confirmed
         self._reporter.state(
-            **self._status(), done=self._completer.done, failed=self._completer.failed, database=confirmed
+            **self._status(),
+            done=self._completer.done,
+            failed=self._completer.failed,
+            database=confirmed,
+            troubles=[trouble for loop in list(self._threads) if (trouble := loop.trouble())],
         )
 
     def _status(self) -> dict[str, Any]:

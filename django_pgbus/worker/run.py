@@ -44,7 +44,7 @@ def work(plan: WorkerPlan) -> int:
     health = None
     try:
         starts = Starts(lambda: wishes.ask(Level.DRAIN))
-        supervisor = Supervisor(plan, wishes=wishes)
+        supervisor = Supervisor(plan, wishes=wishes, starts=starts)
         if plan.health is not None:
             health = _open_health(plan.health, supervisor)
         _await_database(wishes)

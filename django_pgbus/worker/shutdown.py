@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
+import selectors
 import signal
 import threading
 from enum import IntEnum
@@ -67,7 +67,9 @@ class Demands:
 
     def wait(self, seconds: float) -> Level:
         """Return the level after `seconds`, or earlier if somebody spoke."""
-        select.select([self._reader], [], [], seconds)
+        with selectors.PollSelector() as selector:  # select() fails on descriptors above 1023.
+            selector.register(self._reader, selectors.EVENT_READ)
+            selector.select(seconds)
         return self.settle()
 
     def install(self, *, supervised: bool = False) -> bool:

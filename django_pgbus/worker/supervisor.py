@@ -21,6 +21,7 @@ from django_pgbus.worker.loop import backoff
 from django_pgbus.worker.plan import ProcessPlan, WorkerPlan
 from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairer, Repairs
 from django_pgbus.worker.shutdown import Demands, Level, demands
+from django_pgbus.worker.starts import Starts
 from django_pgbus.worker.watchdog import Watchdog
 from django_pgbus.worker.zombies import inherits_orphans, reap_orphans
 
@@ -74,6 +75,7 @@ class Supervisor:
         wishes: Demands | None = None,
         repairer: Repairer | None = None,
         main: str = MAIN,
+        starts: Starts | None = None,
     ) -> None:
         """`wishes` are installed by the caller; `main` is the dotted path of what a child runs."""
         self.id = uuid.uuid4()
@@ -83,6 +85,7 @@ class Supervisor:
         self._wishes = wishes or demands()
         self._repairs = Repairs(repairer or DatabaseRepairs(), self._wishes.poke)
         self._main = main
+        self._starts = starts
         self._turned = float("inf")  # While `runworker` waits for migrations nobody turns, and nothing is wrong.
         self._deadline: float | None = None  # when the next level is demanded
         self._leave_at: float | None = None
@@ -226,6 +229,9 @@ class Supervisor:
             failed = why in {Ending.DIED, Ending.TIMED_OUT} or code == SOME_FAILED or books.state.get("failed", 0)
             self._some_failed |= bool(failed)
         delay = self._delay(slot, child, why, now)
+        if self._starts is not None and self.level == Level.RUN:
+            self._starts.ended(slot.name, books, code, [other.ledger for other in self._living()])
+            delay = None if self._starts.failure else delay
         slot.start_at = None if delay is None else now + delay
         signals.process_ended.send_robust(
             type(self),
