@@ -95,6 +95,7 @@ leases_released = Signal()  # count: messages of silent workers went back into t
 jobs_handed_back = Signal()  # count
 database_lost = Signal()  # part (the first that found out), exception: said once per outage and process
 database_back = Signal()  # part (the last that has it back), seconds
+server_changed = Signal()  # no arguments: a worker found a restarted or replaced server, and rescans its queues
 listener_deaf = Signal()  # no arguments: notifications do not arrive, plain polling
 listener_hears = Signal()
 elected = Signal()  # worker: this process is the dispatcher

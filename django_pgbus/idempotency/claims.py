@@ -50,25 +50,27 @@ class Completed:
     """
     Claims that are known to be completed, for a while: a saving, never a promise.
 
-    What is pending is never remembered: it may be released or taken over at any moment.
+    What is pending is never remembered: it may be released or taken over at any moment. An entry only answers for
+    deliveries that were claimed from the same server, because a failover can undo a completion.
     """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._until: OrderedDict[Key, float] = OrderedDict()
+        self._until: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
 
-    def add(self, keys: Iterable[Key]) -> None:
-        """Remember claims that are completed and committed."""
+    def add(self, deliveries: Iterable[Delivery]) -> None:
+        """Remember that the claims on the events of these deliveries are completed and committed."""
         until = time.monotonic() + REMEMBERED_FOR
         with self._lock:
-            for key in keys:
+            for delivery in deliveries:
+                key = key_of(delivery), delivery.server
                 self._until[key] = until
                 self._until.move_to_end(key)
             while len(self._until) > REMEMBERED:
                 self._until.popitem(last=False)
 
-    def __contains__(self, key: Key) -> bool:
-        return self._until.get(key, 0.0) > time.monotonic()
+    def __contains__(self, delivery: Delivery) -> bool:
+        return self._until.get((key_of(delivery), delivery.server), 0.0) > time.monotonic()
 
     def __len__(self) -> int:
         return len(self._until)

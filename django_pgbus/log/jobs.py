@@ -113,6 +113,11 @@ def _leases_released(*, count: int, **kwargs: Any) -> None:
     logger.warning("%d jobs of silent workers went back into the line.", count)
 
 
+@line(signals.server_changed)
+def _server_changed(**kwargs: Any) -> None:
+    logger.info("The database server was restarted or replaced; rescanning all queues.")
+
+
 @line(signals.jobs_handed_back)
 def _jobs_handed_back(*, count: int, **kwargs: Any) -> None:
     logger.info("%d jobs handed back.", count)

@@ -71,6 +71,7 @@ class Polled:
     lapsed: list[int]
     free: set[Level]  # where something stands that can be claimed
     looked: bool = False  # at all levels: what is not in `free` is empty
+    new_server: bool = False  # commits may have been lost: the floors were reset, and nothing else is reported
 
 
 class Line:
@@ -83,10 +84,13 @@ class Line:
         self._last_position = 0
         self._marked: dict[Level, int] = {}
         self._next_look = 0.0
+        self._server: str | None = None
 
     def forget(self) -> None:
         """Start from zero: after a reconnect nothing that was concluded before holds."""
+        server = self._server
         self.__init__()  # type: ignore[misc]
+        self._server = server
 
     def lower(self, level: Level, position: int) -> None:
         """Take note that `position` may have appeared below the floor; never while a claim is in flight."""
@@ -129,6 +133,7 @@ class Line:
                 topic,
                 waited,
                 claimed_at,
+                server,
             ) = row
             level = names[(queue, priority, suspect)]  # type: ignore[index]
             self.floors[level].note_claimed(began, position)
@@ -151,6 +156,7 @@ class Line:
                     batch=batch,
                     event=event,
                     topic=topic,
+                    server=server,
                     ready_at=began - waited,
                     started=suspect,
                 )
@@ -187,6 +193,9 @@ class Line:
             held=list(self._held),
             lease=f"{lease} seconds",
         )
+        if self._is_new_server(rows):
+            self.forget()
+            return Polled({}, set(), {}, [], set(), new_server=True)
         polled = self._read(rows, looked, reached, mark)
         if looking:
             polled.looked = True
@@ -198,6 +207,17 @@ class Line:
     def look_soon(self) -> None:
         """Make the next poll a full look."""
         self._next_look = 0.0
+
+    def _is_new_server(self, rows: list[Any]) -> bool:
+        """
+        Return whether another server answered this poll than the one before; a pooler hides that from its clients.
+
+        A restored machine snapshot keeps the server's identity, so a sequence behind a known position also counts.
+        """
+        server, last_position = next((row[1], row[6]) for row in rows if row[0] == "snapshot")
+        before, self._server = self._server, server
+        known = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
+        return before not in {None, server} or last_position < known
 
     def _read(self, rows: list[Any], looked: list[Level], reached: dict[Level, int], mark: bool) -> Polled:  # noqa: FBT001
         polled = Polled({}, set(), {}, [], set())

@@ -52,6 +52,7 @@ class Delivery:
     batch: int | None = None  # that counts it when it ends
     event: UUID | None = None  # that it is a handler's copy of, with its topic; neither for a task
     topic: str | None = None
+    server: str | None = None  # that an event was claimed from; None for a task
     ready_at: float | None = None
     started: bool = False
     superseded: bool = False

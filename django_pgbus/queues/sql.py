@@ -8,6 +8,9 @@ the person who discards a job in one.
 A worker names its delivery by id, delivery number and `claimed_at` (see `Token` in message.py). The time travels as
 microseconds since 1970, which a float8 holds exactly.
 
+A `server` column changes whenever commits may have been lost. The postmaster's start time covers failovers and restarts.
+The reset time of the statistics covers crash recovery, which keeps the postmaster. Any role may read both.
+
 `= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
 """
 
@@ -171,7 +174,11 @@ CLAIM = Statement(
               (extract(epoch FROM message.enqueued_at) * 1000000)::bigint AS enqueued_at,
               message.constraints::text, message.batch_id, message.event_id, message.topic,
               extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited,
-              (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at
+              (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at,
+              CASE WHEN message.event_id IS NOT NULL THEN (
+                  SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                                   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))
+              ) END AS server
     """,
     locks=("messages",),
 )
@@ -179,11 +186,14 @@ CLAIM = Statement(
 # Once a second per process, in one statement: where to look, what is paused, when the next delayed task is due,
 # and the full look over what stands between base and floor (all levels with their floor, empty when not due).
 # The snapshot row carries what moves the base: this snapshot's xmin, and a transaction id taken after the snapshot
-# when the floors have moved since the last mark (an idle worker takes none).
+# when the floors have moved since the last mark (an idle worker takes none). In its `queue` column it names the server,
+# with the OID of the sequence, which changes when a dump is restored.
 POLL = Statement(
     sql="""
     SELECT 'snapshot' AS kind,
-           NULL::text AS queue,
+           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
+                     'pgbus_position'::regclass::oid) AS queue,
            NULL::smallint AS priority,
            NULL::boolean AS suspect,
            pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS id,
@@ -1018,14 +1028,18 @@ FORGET_LEVELS = Statement(
 # NOTIFY takes a transaction id, so its commit would wait for the disk; losing one in a crash costs a poll.
 NOTIFY = Statement(
     sql="""
-    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note)
+    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note),
+           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
     FROM unnest(%(notes)s::text[]) AS notes (note)
     """
 )
 # One note is what an enqueue has to send, and a worker waits for it: without an array there is less to plan.
 NOTIFY_ONE = Statement(
     sql="""
-    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text)
+    SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text),
+           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
     """
 )
 

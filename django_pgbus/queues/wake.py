@@ -33,6 +33,7 @@ class _Sent:
         self.lock = threading.Lock()
         self.woken: dict[tuple[str | int, ...], float] = {}
         self.announced: dict[Level, float] = {}
+        self.server: str | None = None  # that answered the last NOTIFY
 
     def should_wake(self, key: tuple[str | int, ...], now: float) -> bool:
         with self.lock:
@@ -93,7 +94,8 @@ def _speak(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: boo
         if position and (should_wake(level[:2], now) or not coalesced)
     ]
     notes += [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
-    notify(notes)
+    if notify(notes):
+        announce(levels)
 
 
 def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) -> None:
@@ -135,12 +137,23 @@ def write_levels(levels: Iterable[Level]) -> int:
     return sql.ANNOUNCE_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
 
 
-def notify(notes: list[list[Any]]) -> None:
-    """Send notes to all workers: a name and numbers, never a payload."""
+def notify(notes: list[list[Any]]) -> bool:
+    """
+    Send notes to all workers: a name and numbers, never a payload.
+
+    Return whether a new server answered. It may lack levels that this process announced, so all are announced again.
+    """
+    if not notes:
+        return False
     if len(notes) == 1:
-        sql.NOTIFY_ONE.tuples(note=json.dumps(notes[0]))
-    elif notes:
-        sql.NOTIFY.tuples(notes=[json.dumps(note) for note in notes])
+        rows = sql.NOTIFY_ONE.tuples(note=json.dumps(notes[0]))
+    else:
+        rows = sql.NOTIFY.tuples(notes=[json.dumps(note) for note in notes])
+    server = rows[0][-1]
+    before, _sent.server = _sent.server, server
+    if is_new := before not in {None, server}:
+        forget_announced()
+    return is_new
 
 
 def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
@@ -150,7 +163,8 @@ def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
         level = Level(queue, priority, suspect)
         lowest[level] = min(position, lowest.get(level, position))
     announce(lowest)
-    notify([["ready", *level, position] for level, position in lowest.items()])
+    if notify([["ready", *level, position] for level, position in lowest.items()]):
+        announce(lowest)
 
 
 def wakes_for_delay(seconds: float) -> bool:

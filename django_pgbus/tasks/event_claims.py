@@ -56,7 +56,7 @@ class Decided:
             signals.claim_taken_over.send_robust(sender=None, delivery=delivery, age=age)
         for delivery, reason, claim_age in self.skipped:
             if reason == "completed" and not may_be_rolled_back:
-                completed.add([key_of(delivery)])
+                completed.add([delivery])
             signals.event_skipped.send_robust(sender=None, delivery=delivery, reason=reason, age=claim_age)
         for delivery, delay in self.waiting:
             signals.event_waits.send_robust(sender=None, delivery=delivery, delay=delay)
@@ -65,7 +65,7 @@ class Decided:
 
 def look(deliveries: Sequence[Delivery]) -> dict[Key, Claim]:
     """Return what is known of the claims on their events, without a lock."""
-    return verbs.look(key for delivery in deliveries if (key := key_of(delivery)) not in completed)
+    return verbs.look(key_of(delivery) for delivery in deliveries if delivery not in completed)
 
 
 def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, Claim]) -> Decided:
@@ -79,7 +79,7 @@ def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: 
     left = []
     for delivery in deliveries:
         if delivery in leased:
-            if key_of(delivery) in completed:
+            if delivery in completed:
                 decided.skipped.append((delivery, "cached", None))
             else:
                 left.append(delivery)

@@ -762,9 +762,7 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
 
     settled_now = {id for id, _ in _settle(settle, successes, succeeded=True)}
     if not connections[database()].in_atomic_block:
-        claims.completed.add(
-            claims.key_of(d) for s in successes if event_claims.claims(d := s.delivery) and d.id in settled_now
-        )
+        claims.completed.add(d for s in successes if event_claims.claims(d := s.delivery) and d.id in settled_now)
     return settled_now
 
 

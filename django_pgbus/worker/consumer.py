@@ -15,6 +15,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus import signals
+from django_pgbus.idempotency import claims
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss
 from django_pgbus.queues import delayed, heartbeat, sweeps, wake
@@ -23,6 +24,7 @@ from django_pgbus.queues.line import Line, Polled
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import PickedUp
+from django_pgbus.worker import sql
 from django_pgbus.worker.capsule import Capsule
 from django_pgbus.worker.connected import ConnectedLoop
 from django_pgbus.worker.plan import ProcessPlan
@@ -66,6 +68,8 @@ class Consumer(ConnectedLoop):
         self._to_be_stopped = to_be_stopped
         self._declare = declare
         self._declare_at = 0.0  # infinite once it is done
+        self._last_declared = 0.0  # the time of the newest subscription once ours were written, by the database's clock
+        self._new_server = False  # a poll found one, and what was known of the old one is not yet dropped
         self._completer_is_behind = completer_is_behind
         self._waits_for_completer = False
         self._line = Line()
@@ -138,12 +142,18 @@ class Consumer(ConnectedLoop):
     # --- the round ------------------------------------------------------------------------------------
 
     def connected(self) -> None:
-        """Pin the plans, beat before claiming, find all levels, and conclude nothing from before."""
+        """Pin the plans and start over."""
         PIN_PLANS.hold()
+        self._start_over()
+
+    def _start_over(self) -> None:
+        """Beat before claiming, find all levels, and conclude nothing from before: commits may have been lost."""
         beat = heartbeat.renew(self._held, self._plan.lease)
         for delivery in (*beat.superseded, *beat.discarded):
             self._to_be_stopped(delivery)
         sweeps.find_levels()
+        if self._last_declared and sql.LAST_DECLARED.row().seconds < self._last_declared:
+            self._declare_at = 0.0  # Only if they were lost: a newer release may have replaced them since.
         self._line.forget()
         self._next_poll = 0.0
         self._may_find = True
@@ -154,7 +164,8 @@ class Consumer(ConnectedLoop):
             return
         self._declare_at = time.monotonic() + DECLARE_AGAIN
         try:
-            self._declare()
+            if self._declare():
+                self._last_declared = sql.LAST_DECLARED.row().seconds
         except Exception as error:
             if self.is_loss(error):
                 raise
@@ -387,6 +398,10 @@ class Consumer(ConnectedLoop):
         nothing_held = not self._held  # Else a job that runs now may still enqueue another.
         levels = [level for level in self._levels if any(c.declared.serves(level.queue) for c in self._capsules)]
         polled = self._line.poll(levels, self._queues(), self._plan.lease)
+        self._new_server |= polled.new_server
+        if self._new_server:
+            self._adopt_new_server()
+            return
         now = time.monotonic()
         self._next_poll = now + self._plan.poll
         self._paused = polled.paused
@@ -410,6 +425,16 @@ class Consumer(ConnectedLoop):
             self._line.look_soon()
             self._next_poll = now
         self._may_find |= not nothing or not polled.looked
+
+    def _adopt_new_server(self) -> None:
+        """Drop what was known of the old server; the next poll, which is due at once, tries again if this fails."""
+        self._quiet = False
+        claims.completed.clear()
+        wake.forget_announced()
+        wake.announce(self._levels)  # Producers that announced them to the old server may not have noticed yet.
+        self._start_over()
+        self._new_server = False
+        signals.server_changed.send_robust(sender=type(self))
 
     def _still_heard(self, polled: Polled, now: float) -> dict[Level, bool]:
         """Return levels that a note named lately and whose row may have been deleted or is not written yet."""

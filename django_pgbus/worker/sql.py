@@ -97,3 +97,11 @@ IN_USE = Statement(
            EXISTS (SELECT FROM pgbus_streams) AS streams
     """
 )
+
+# A server on which this is older than it was has lost subscriptions.
+LAST_DECLARED = Statement(
+    sql="""
+    SELECT coalesce(extract(epoch FROM max(declared_at)), 0)::float8 AS seconds
+    FROM pgbus_subscriptions
+    """
+)

@@ -243,7 +243,7 @@ def pending_ones_are_remembered(monkeypatch):
     real = event_claims.Decided.announced
 
     def announced(self):
-        completed.add(event_claims.key_of(delivery) for delivery, *_ in self.skipped)
+        completed.add(delivery for delivery, *_ in self.skipped)
         return real(self)
 
     monkeypatch.setattr(event_claims.Decided, "announced", announced)
@@ -850,7 +850,7 @@ def test_a_crash_before_the_completion_is_committed_leaves_message_and_claim():
         assert worker.do(succeed, holder) == {holder.id}
         worker.roll_back()
     assert (state(holder.id), is_held(event, holder)) == ("running", True)
-    assert (event, ONCE) not in completed
+    assert holder not in completed
     comes_to_one_run(event)
 
 
@@ -1181,7 +1181,7 @@ def test_only_what_is_completed_is_remembered():
     assert len(completed) == 0
     assert pick_up(third).taken == [third]
     succeed(third)
-    assert (event, ONCE) in completed
+    assert third in completed
     comes_to_one_run(event)
 
 
@@ -1191,7 +1191,7 @@ def test_a_completion_that_is_not_committed_is_not_remembered():
     with transaction.atomic():
         succeed(holder)
         transaction.set_rollback(True)
-    assert (event, ONCE) not in completed
+    assert holder not in completed
     comes_to_one_run(event)
 
 
@@ -1202,7 +1202,7 @@ def test_a_completion_seen_in_a_transaction_that_is_rolled_back_is_not_remembere
         succeed(holder)
         assert pick_up(duplicate).skipped == [duplicate]
         transaction.set_rollback(True)
-    assert (event, ONCE) not in completed
+    assert holder not in completed
     assert state(duplicate.id) == "running"
     comes_to_one_run(event, [holder])
 
@@ -1210,19 +1210,19 @@ def test_a_completion_seen_in_a_transaction_that_is_rolled_back_is_not_remembere
 def test_a_completion_that_lost_its_claim_is_not_remembered():
     event, holder, duplicate, _ = run_beside_another()
     succeed(holder)
-    assert (event, ONCE) not in completed
+    assert holder not in completed
     comes_to_one_run(event, [duplicate])
 
 
 def test_what_is_remembered_is_bounded_and_ends(monkeypatch):
     monkeypatch.setattr(verbs, "REMEMBERED", 3)
-    keys = [(uuid.uuid4(), ONCE) for _ in range(5)]
-    for key in keys:
-        completed.add([key])
-    assert [key in completed for key in keys] == [False, False, True, True, True]
+    deliveries = [picked_up() for _ in range(5)]
+    for delivery in deliveries:
+        completed.add([delivery])
+    assert [delivery in completed for delivery in deliveries] == [False, False, True, True, True]
     monkeypatch.setattr(verbs, "REMEMBERED_FOR", -1.0)
-    completed.add(keys[4:])
-    assert keys[4] not in completed
+    completed.add(deliveries[4:])
+    assert deliveries[4] not in completed
 
 
 # --- retention ----------------------------------------------------------------------------------------
