@@ -15,7 +15,6 @@ import json
 import threading
 import time
 from collections.abc import Awaitable, Callable
-from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
 from types import CoroutineType
@@ -30,7 +29,7 @@ from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout, WorkerL
 from django_pgbus.postgres.leftovers import as_it_was
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import backoff, batch, constraints, lifecycle, sentry, sync_calls, tracing, unstorable
+from django_pgbus.tasks import backoff, batch, constraints, lifecycle, scope, sentry, sync_calls, tracing, unstorable
 from django_pgbus.tasks.failures import Described, Scrub, describe, path_of, while_handling
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.tasks.runnable import Call, Runnable, load
@@ -187,11 +186,12 @@ class Executor:
         positional, timeout = runnable.positional(call), runnable.policy.timeout
         calls = sync_calls.noted()
         with self._watch.awaiting(run.delivery, timeout, self._armed):
-            try:
-                return await _within(timeout, runnable.func(*positional, **call.kwargs))
-            finally:
-                if calls:
-                    await _in_peace(sync_calls.ended(calls))
+            async with scope.stoppable(timeout):
+                try:
+                    return await _within(timeout, runnable.func(*positional, **call.kwargs))
+                finally:
+                    if calls:
+                        await _in_peace(sync_calls.ended(calls))
 
     def _await_returned(self, run: Run, coroutine: Awaitable[Any]) -> Any:
         """
@@ -418,7 +418,7 @@ class Run:
     def sync(self) -> Outcome:
         """Run it in this thread, with nothing left over from another run in its context."""
         try:
-            return Context().run(self.executor.run, self)
+            return scope.fresh_context().run(self.executor.run, self)
         except BaseException as error:  # An interrupt at the last moment, or a mistake here: never the thread's end.
             return self.executor.without_outcome(self, error)
 
@@ -593,9 +593,9 @@ async def _within(seconds: float | None, call: Awaitable[T], *, declared: float 
     if seconds is None:
         return await call
     try:
-        async with asyncio.timeout(seconds) as scope:
+        async with asyncio.timeout(seconds) as limit:
             return await call
     except TimeoutError as error:
-        if scope.expired():
+        if limit.expired():
             raise TaskTimeout(f"The task ran longer than its timeout of {declared or seconds:g} s.") from error
         raise
