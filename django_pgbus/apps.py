@@ -8,7 +8,7 @@ from typing import Any
 import django
 from django.apps import AppConfig
 from django.apps import apps as installed
-from django.db.models.signals import post_migrate
+from django.db.models.signals import post_migrate, pre_migrate
 from django.utils.translation import gettext_lazy as _
 
 
@@ -28,10 +28,48 @@ class PgbusConfig(AppConfig):
             return  # E007 says so.
         from django_pgbus.events import running as events  # noqa: F401
         from django_pgbus.streams import running as streams  # noqa: F401
+        from django_pgbus.worker import fixtures
 
+        fixtures.connect()
+        pre_migrate.connect(_before_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
+        post_migrate.connect(_after_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
+        post_migrate.connect(_advance_sequences, sender=self, dispatch_uid="pgbus.sequences")
         post_migrate.connect(_announce_anew, sender=self, dispatch_uid="pgbus.levels")
         post_migrate.connect(_declare_subscriptions, sender=self, dispatch_uid="pgbus.subscriptions")
         post_migrate.connect(_declare_streams, sender=self, dispatch_uid="pgbus.streams")
+        post_migrate.connect(_export_test_databases, sender=self, dispatch_uid="pgbus.test_databases")
+
+
+def _export_test_databases(**kwargs: Any) -> None:
+    """Let a `runworker` that a test starts as a subprocess find the test databases."""
+    from django_pgbus.worker.under_test import export_test_databases
+
+    export_test_databases()
+
+
+def _before_syncdb(*, using: str, **kwargs: Any) -> None:
+    from django_pgbus.migrations import _syncdb
+
+    _syncdb.before_tables(using)
+
+
+def _after_syncdb(*, using: str, **kwargs: Any) -> None:
+    from django_pgbus.migrations import _syncdb
+
+    _syncdb.after_tables(using)
+
+
+def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
+    """Advance sequences that are behind their tables, before the other receivers insert rows."""
+    from django_pgbus.conf import database
+    from django_pgbus.worker import sequences
+
+    try:
+        apps.get_model("pgbus", "RunCount")
+    except LookupError:  # migrated back to before the newest table with a sequence
+        return
+    if using == database() and "plan" in kwargs:  # `flush` sends no plan, and leaves no rows.
+        sequences.advance_all()
 
 
 def _announce_anew(**kwargs: Any) -> None:

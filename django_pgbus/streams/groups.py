@@ -13,7 +13,8 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
-from django_pgbus.streams import logs, logs_sql, partitions, sql
+from django_pgbus.reprs import short_repr
+from django_pgbus.streams import logs, logs_sql, partitions, retention_lock, sql
 from django_pgbus.streams.consumers import Consumer, Start, consumers
 from django_pgbus.streams.fence import FENCE
 from django_pgbus.streams.leases import GroupId
@@ -49,6 +50,7 @@ def _declare(consumer: Consumer) -> None:
             routes=consumer.route_to is not None,
         )[0]
         if is_new:
+            retention_lock.keep_entries(stream)
             start = _start(stream, log.partition_size, consumer.start)
             sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE)
             signals.group_created.send_robust(sender=None, stream=consumer.stream, group=consumer.group, position=start)
@@ -160,15 +162,16 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
 
     Ranges after `position` that are being handled lose their leases, so they cannot be committed; failed entries there
     are forgotten, since they come again, but not dead letters that the log has no more. What is not done at or below goes
-    on. What was done is not undone. Raises ValueError for a position beyond what was claimed. Locks: stream_cursors,
-    stream_leases, stream_keys, stream_exceptions, stream_routed.
+    on. What was done is not undone. Waits for a retention sweep of the stream that is running. Raises ValueError for a
+    position beyond what was claimed. Locks: stream_cursors, stream_leases, stream_keys, stream_exceptions, stream_routed.
     """
     if isinstance(position, bool) or not isinstance(position, int) or position < 0:
-        raise ValueError(f"position is a whole number from 0, not {position!r}.")
+        raise ValueError(f"position is a whole number from 0, not {short_repr(position)}.")
     found = find(stream, group)
 
     def transition() -> int:
         with transaction.atomic(using=database()):
+            retention_lock.keep_entries(found.stream)
             ((claimed, _, _),) = sql.LOCK_CURSOR.tuples(group=found.id)
             if position > claimed:
                 raise ValueError(

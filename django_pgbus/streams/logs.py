@@ -21,7 +21,8 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
-from django_pgbus.streams import logs_sql, partitions
+from django_pgbus.postgres.sequences import advance
+from django_pgbus.streams import logs_sql, partitions, retention_lock
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.partitions import run
 from django_pgbus.streams.room import Room
@@ -128,7 +129,10 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
 
 def set_retention(name: str, retention: timedelta | None) -> bool:
     """Set how long the entries of a stream are kept (None: for ever); return whether that is new. Locks: streams."""
-    return bool(retrying(lambda: logs_sql.SET_RETENTION.count(name=name, retention=retention)))
+    changed = bool(retrying(lambda: logs_sql.SET_RETENTION.count(name=name, retention=retention)))
+    if changed and (found := logs_sql.FIND.row(name=name)) is not None:
+        retention_lock.keep_entries(found.id)
+    return changed
 
 
 def drop(stream: int) -> None:
@@ -152,7 +156,8 @@ def drop_left_behind(wanted: Iterable[Wanted] = ()) -> int:
         tables = [row.table_name for row in rows if not _serves_again(row, by_comment.pop(row.comment, None))]
         if tables:
             _drop(tables)
-        logs_sql.KEEP_IDS_AHEAD.rows(id=max(row.stream for row in rows))
+        # `flush` restarts the ids. Another process may remember one, and must not find another stream's log under it.
+        advance(logs_sql.ID_SEQUENCE.row().name, max(row.stream for row in rows))
     forget()
     return len(tables)
 
@@ -187,6 +192,16 @@ def _faults(row: Any) -> Iterable[str]:
 
 
 def _create(stream: int, name: str, size: int) -> None:
+    if partitions.needs_functions("pgbus_streams"):
+        logs_sql.CREATE_LOG.tuples(stream=stream)
+    else:
+        _create_table(stream, name, size)
+    for number in range(partitions.AHEAD + 1):
+        partitions.attach(stream, size, number)
+
+
+def _create_table(stream: int, name: str, size: int) -> None:
+    """Create the table of a log as its owner. The function pgbus_create_log must create the same."""
     table = log_table(stream)
     # What has this id and no row is of nobody: left behind by `flush`, which starts the ids anew.
     drop(stream)
@@ -211,8 +226,6 @@ def _create(stream: int, name: str, size: int) -> None:
             comment.as_string(connections[database()].connection),
         )
     )
-    for number in range(partitions.AHEAD + 1):
-        partitions.attach(stream, size, number)
 
 
 def _serves_again(row: Any, wanted: Wanted | None) -> bool:

@@ -92,6 +92,22 @@ IS_ATTACHED = Statement(
            pg_partition_root(to_regclass(%(table)s::text)) IS NOT NULL AS is_attached
     """
 )
+# Whether this role must change the table through the SECURITY DEFINER functions: it is not its owner, and theirs is.
+NEEDS_FUNCTIONS = Statement(
+    sql="""
+    SELECT EXISTS (
+        SELECT FROM pg_class AS relation
+        JOIN pg_proc AS definer ON definer.oid = to_regproc('pgbus_attach_partition')
+        WHERE relation.oid = to_regclass(%(table)s::text)
+          AND relation.relowner = definer.proowner
+          AND NOT pg_has_role(relation.relowner, 'USAGE')
+    ) AS needs_functions
+    """
+)
+CREATE_LOG = Statement(sql="SELECT pgbus_create_log(%(stream)s::bigint)")
+ATTACH_PARTITION = Statement(sql="SELECT pgbus_attach_partition(%(stream)s::bigint, %(number)s::bigint)")
+DETACH_PARTITION = Statement(sql="SELECT pgbus_detach_partition(%(stream)s::bigint, %(number)s::bigint)")
+DROP_PARTITION = Statement(sql="SELECT pgbus_drop_partition(%(stream)s::bigint, %(number)s::bigint)")
 # Partitions that were detached, and not dropped any more.
 DETACHED = Statement(
     sql="""
@@ -135,14 +151,7 @@ ENTER_AGAIN = Statement(
     ON CONFLICT DO NOTHING
     """
 )
-# `flush` also starts the ids anew. A process elsewhere may remember one: it must not find the log of another stream there.
-KEEP_IDS_AHEAD = Statement(
-    sql="""
-    SELECT setval(ids.sequence, %(id)s::bigint)
-    FROM (SELECT pg_get_serial_sequence('pgbus_streams', 'id')::regclass AS sequence) AS ids
-    WHERE coalesce(pg_sequence_last_value(ids.sequence), 0) < %(id)s::bigint
-    """
-)
+ID_SEQUENCE = Statement(sql="SELECT pg_get_serial_sequence('pgbus_streams', 'id')::regclass::text AS name")
 # What the proof of docs/architecture/streams.md rests on. A trigger of type 6: before INSERT, for each statement.
 FAULTS = Statement(
     sql="""
@@ -242,6 +251,7 @@ OLDEST_AGE = LogStatement(
 
 # --- retention ---------------------------------------------------------------------------------------------
 
+# Both sweeps skip a log that this role has no grants on, so that it does not stop them for the other logs.
 AHEAD = Statement(
     sql="""
     SELECT log.id, log.partition_size,
@@ -254,6 +264,7 @@ AHEAD = Statement(
            ) AS numbers
     FROM pgbus_streams AS log
     WHERE to_regclass('pgbus_stream_' || log.id) IS NOT NULL
+      AND has_sequence_privilege(to_regclass('pgbus_stream_' || log.id || '_position'), 'USAGE, SELECT')
     ORDER BY log.id
     """
 )
@@ -271,8 +282,23 @@ RETAINED = Statement(
     FROM pgbus_streams AS log
     WHERE log.retention IS NOT NULL
       AND to_regclass('pgbus_stream_' || log.id) IS NOT NULL
+      AND (log.id = %(stream)s::bigint OR %(stream)s::bigint IS NULL)
+      AND has_sequence_privilege(to_regclass('pgbus_stream_' || log.id || '_position'), 'USAGE, SELECT')
     ORDER BY log.id
     """
+)
+# See retention_lock.py.
+KEEP_ENTRIES = Statement(
+    sql="SELECT pg_advisory_xact_lock_shared(hashtextextended('pgbus retention', %(stream)s::bigint))"
+)
+TRY_RETENTION_LOCK = Statement(
+    sql="SELECT pg_try_advisory_xact_lock(hashtextextended('pgbus retention', %(stream)s::bigint)) AS is_locked"
+)
+TRY_RETENTION_SESSION_LOCK = Statement(
+    sql="SELECT pg_try_advisory_lock(hashtextextended('pgbus retention', %(stream)s::bigint)) AS is_locked"
+)
+RELEASE_RETENTION_SESSION_LOCK = Statement(
+    sql="SELECT pg_advisory_unlock(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )
 # By the last entry of a partition. An empty one is as old as what comes after it, and if nothing does, nobody knows:
 # a transaction that is not committed may have its entries there.

@@ -5,11 +5,13 @@ Partition k of a stream holds the positions from k * size up to, but not includi
 its own and attached in one transaction: that waits for nobody who reads or appends, and leaves nothing half made. It is
 dropped in two steps, detached first, since dropping it where it is would stop every append; what a crash leaves
 between them is found by the next sweep.
+
+A role that does not own the log does all this through SECURITY DEFINER functions, which a migration creates.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -21,7 +23,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.patience import wait_at_most
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.streams import logs_sql
+from django_pgbus.streams import logs_sql, retention_lock
 from django_pgbus.streams.log_statement import log_table
 
 AHEAD: Final = 2  # partitions above the one that holds the head
@@ -54,6 +56,11 @@ def run(statements: Iterable[str]) -> None:
     with connections[database()].cursor() as cursor:
         for statement in statements:
             cursor.execute(statement)
+
+
+def needs_functions(table: str) -> bool:
+    """Return whether this role has to go through the SECURITY DEFINER functions because another role owns the table."""
+    return bool(logs_sql.NEEDS_FUNCTIONS.row(table=table).needs_functions)
 
 
 def is_alone() -> bool:
@@ -126,6 +133,9 @@ def attach(stream: int, size: int, number: int) -> bool:
     name, parent = partition(stream, number), log_table(stream)
     if logs_sql.IS_ATTACHED.row(table=name).is_attached:
         return False
+    if needs_functions(parent):
+        logs_sql.ATTACH_PARTITION.tuples(stream=stream, number=number)
+        return True
     run(
         (
             f"CREATE TABLE IF NOT EXISTS {name} (LIKE {parent} INCLUDING ALL)",
@@ -144,19 +154,37 @@ def attached(stream: int) -> list[Any]:
     return logs_sql.PARTITIONS.rows(log=log_table(stream))
 
 
-def drop_before(stream: int, size: int, position: int) -> int:
+def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     """
-    Drop the partitions all of whose positions are below this one, twenty at most, and return how many.
+    Drop the partitions all of whose positions are below `kept_from()`, twenty at most, and return how many.
+
+    `kept_from` is called under the retention lock, right before partitions are detached.
 
     In transactions of its own: each is detached without stopping appends, which waits for those who have used the log in
     a transaction that still runs; two seconds, then the next call goes on with it. Inside a caller's transaction it is
-    detached at once, which locks the log; so it is through a pooler, in a moment when nobody uses the log. Safe for two at
-    once. Locks: streams (skipping).
+    detached at once, which locks the log. Through a pooler, and for a role that does not own the log, it is detached in
+    a moment when nobody uses the log. Safe for two at once. Locks: streams (skipping).
     """
-    below = position // size  # the first that is not wholly below
+    by_function = needs_functions(log_table(stream))
+
+    def expired(found: Iterable[Any]) -> list[Any]:
+        return _few(found, kept_from() // size)
+
+    def detach(how: str = "") -> None:
+        for found in expired(attached(stream)):
+            if by_function:
+                logs_sql.DETACH_PARTITION.tuples(stream=stream, number=found.number)
+            elif how:
+                with _patience(LITTLE_PATIENCE if found.is_pending else PATIENCE):
+                    _detach(stream, found, how)
+            else:
+                _detach(stream, found)
+
     try:
-        if is_alone() and (found := _few(attached(stream), below)):
-            (_detach_in_a_moment if is_pooled(connections[database()]) else _detach_beside_appends)(stream, found)
+        if is_alone():
+            # A function cannot detach concurrently, and a pooler does not keep settings or locks between transactions.
+            briefly = by_function or is_pooled(connections[database()])
+            (_detach_in_a_moment if briefly else _detach_beside_appends)(stream, detach)
     except DatabaseError as error:
         if sqlstate(error) not in BUSY:
             raise
@@ -169,10 +197,14 @@ def drop_before(stream: int, size: int, position: int) -> int:
             held = logs_sql.HOLD_IF_FREE.row(stream=stream)
             if held is None:
                 return 0
-            if not alone:
-                _detach(stream, _few(attached(stream), below))
-            numbers = [found.number for found in _few(logs_sql.DETACHED.rows(log=log_table(stream)), below)]
-            run(f"DROP TABLE IF EXISTS {partition(stream, number)}" for number in numbers)
+            if not alone and retention_lock.try_for_transaction(stream):
+                detach()
+            numbers = [found.number for found in expired(logs_sql.DETACHED.rows(log=log_table(stream)))]
+            for number in numbers:
+                if by_function:
+                    logs_sql.DROP_PARTITION.tuples(stream=stream, number=number)
+                else:
+                    run([f"DROP TABLE IF EXISTS {partition(stream, number)}"])
             if numbers:
                 signals.partitions_dropped.send_robust(sender=None, stream=held.name, count=len(numbers))
             return len(numbers)
@@ -180,25 +212,24 @@ def drop_before(stream: int, size: int, position: int) -> int:
     return retrying(transition)
 
 
-def _detach_beside_appends(stream: int, them: Iterable[Any]) -> None:
-    for found in them:
-        with _patience(LITTLE_PATIENCE if found.is_pending else PATIENCE):
-            _detach(stream, [found], "CONCURRENTLY")
+def _detach_beside_appends(stream: int, detach: Callable[..., None]) -> None:
+    with retention_lock.try_for_session(stream) as is_locked:
+        if is_locked:
+            detach("CONCURRENTLY")
 
 
-def _detach_in_a_moment(stream: int, them: Iterable[Any]) -> None:
-    """Detach where a setting must end with its transaction: while this waits for the log, those who append wait too."""
+def _detach_in_a_moment(stream: int, detach: Callable[..., None]) -> None:
+    """Detach in one short transaction: while this waits for the log, those who append wait too."""
     with transaction.atomic(using=database()):
         wait_at_most(LITTLE_PATIENCE)
-        if logs_sql.HOLD_IF_FREE.row(stream=stream) is not None:
-            _detach(stream, them)
+        if logs_sql.HOLD_IF_FREE.row(stream=stream) is not None and retention_lock.try_for_transaction(stream):
+            detach()
 
 
-def _detach(stream: int, them: Iterable[Any], how: str = "") -> None:
-    """Detach partitions; how is of no account for what somebody has begun to detach."""
-    for found in them:
-        way = "FINALIZE" if found.is_pending else how
-        run([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, found.number)} {way}"])
+def _detach(stream: int, found: Any, how: str = "") -> None:
+    """Detach a partition as its owner; `how` is ignored if a concurrent detach of it was interrupted."""
+    way = "FINALIZE" if found.is_pending else how
+    run([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, found.number)} {way}"])
 
 
 def _few(found: Iterable[Any], below: int) -> list[Any]:

@@ -21,6 +21,7 @@ from django.db import DatabaseError
 
 from django_pgbus.exceptions import InvalidPayloadType, InvalidStream, StreamDoesNotExist
 from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending, logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.log_statement import LogStatement
@@ -262,7 +263,7 @@ def check_stream_name(name: object) -> str:
     """Return the name, or raise InvalidStream saying the rule and what is wrong."""
     rule = f"The name of a stream is 1 to {LONGEST_NAME} letters, digits and _ - . :"
     if not isinstance(name, str):
-        raise InvalidStream(f"{rule}; it is a text, not {name!r}.")
+        raise InvalidStream(f"{rule}; it is a text, not {short_repr(name)}.")
     if not name:
         raise InvalidStream(f"{rule}; this one is empty.")
     if len(name) > LONGEST_NAME:
@@ -278,7 +279,8 @@ def _checked_retention(name: str, value: Any) -> Any:
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < LONGEST:
         raise InvalidStream(
-            f"The stream {name!r}: retention is a number of seconds from 0, a timedelta, or None for ever, not {value!r}."
+            f"The stream {name!r}: retention is a number of seconds from 0, a timedelta, or None for ever, "
+            f"not {short_repr(value)}."
         )
     return timedelta(seconds=seconds)
 
@@ -288,11 +290,12 @@ def _checked_size(name: str, value: Any) -> Any:
         return value
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= LARGEST_PARTITION:
         raise InvalidStream(
-            f"The stream {name!r}: partition_size is a whole number of positions, from 1 to 2 ** 40, not {value!r}."
+            f"The stream {name!r}: partition_size is a whole number of positions, from 1 to 2 ** 40, "
+            f"not {short_repr(value)}."
         )
     return value
 
 
 def _check_number(name: str, value: object, low: int, high: int) -> None:
     if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
-        raise ValueError(f"{name} is a whole number from {low} to {high}, not {value!r}.")
+        raise ValueError(f"{name} is a whole number from {low} to {high}, not {short_repr(value)}.")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, Final
 
 from django.db import DatabaseError, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
-from django_pgbus.streams import groups, logs_sql, partitions, sql
+from django_pgbus.streams import groups, logs_sql, partitions, retention_lock, sql
 
 BATCH: Final = 1000  # entries of one stream
 
@@ -56,7 +57,11 @@ def drop_old_partitions() -> int:
     In transactions of its own, twenty partitions of a stream at most. The one that holds the head stays. Locks: streams
     (skipping).
     """
-    return sum(partitions.drop_before(log.id, log.partition_size, _kept_from(log)) for log in logs_sql.RETAINED.rows())
+    return sum(
+        partitions.drop_before(log.id, log.partition_size, partial(_kept_from_now, log.id))
+        for log in logs_sql.RETAINED.rows(stream=None)
+        if _kept_from(log) >= log.partition_size
+    )
 
 
 def trim_tail() -> int:
@@ -66,23 +71,35 @@ def trim_tail() -> int:
     A thousand of a stream at most, in transactions of its own. A log that fills partitions keeps its first entries until the
     whole of the first one is past retention. Locks: streams (skipping), stream_0.
     """
-    return sum(_trimmed(log) for log in logs_sql.RETAINED.rows())
+    return sum(_trimmed(log) for log in logs_sql.RETAINED.rows(stream=None))
 
 
 def _trimmed(log: Any) -> int:
     there = partitions.attached(log.id)
     low = log.head // log.partition_size * log.partition_size
-    high = log.head if log.handled is None else min(log.head, log.handled)
-    if not there or there[0].number * log.partition_size < low or high < low:
+    if not there or there[0].number * log.partition_size < low or _handled(log) < low:
         return 0
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            if logs_sql.HOLD_IF_FREE.row(stream=log.id) is None:
+            if logs_sql.HOLD_IF_FREE.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
                 return 0
-            return logs_sql.TRIM.of(log.id).count(low=low, high=high, retention=log.retention, limit=BATCH)
+            now = logs_sql.RETAINED.row(stream=log.id)  # A group may have been rewound or added before the lock.
+            if now is None:
+                return 0
+            return logs_sql.TRIM.of(log.id).count(low=low, high=_handled(now), retention=now.retention, limit=BATCH)
 
     return retrying(transition)
+
+
+def _handled(log: Any) -> int:
+    """Return the last position that no group needs."""
+    return int(log.head if log.handled is None else min(log.head, log.handled))
+
+
+def _kept_from_now(stream: int) -> int:
+    log = logs_sql.RETAINED.row(stream=stream)
+    return 0 if log is None else _kept_from(log)
 
 
 def _kept_from(log: Any) -> int:

@@ -15,6 +15,7 @@ from django.db import DatabaseError, connections
 from django_pgbus.conf import database
 from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
 from django_pgbus.worker import (
+    doctor_permissions,
     doctor_project,
     doctor_schema,
     doctor_sequences,
@@ -34,7 +35,7 @@ LOOKS: Final[dict[str, Look]] = {
     "schema": doctor_schema.migrations,
     "tables": doctor_schema.tables,
     "sequences": doctor_sequences.look,
-    "permissions": doctor_server.permissions,
+    "permissions": doctor_permissions.look,
     "notifications": doctor_server.notifications,
     "connections": doctor_server.room,
     "workers": doctor_work.workers,

@@ -19,7 +19,13 @@ from django_pgbus.worker.findings import Finding, Findings, Grade
 
 # What migrations make by SQL of their own, of which no model knows; a test reads the migrations.
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}
-FUNCTIONS: Final = ("pgbus_take_transaction_id",)
+FUNCTIONS: Final = (
+    "pgbus_take_transaction_id",
+    "pgbus_create_log",
+    "pgbus_attach_partition",
+    "pgbus_detach_partition",
+    "pgbus_drop_partition",
+)
 
 
 def migrations() -> Findings:
@@ -192,7 +198,11 @@ def _constraints(model: Any, there: list[Any]) -> Iterator[Finding]:
 def _functions() -> Iterator[Finding]:
     for name in FUNCTIONS:
         if not sql.FUNCTION_IS_THERE.row(name=name).is_there:
-            yield _missing("function", name, "The migration 0004 says how it is made, with the triggers of every log.")
+            yield _missing(
+                "function",
+                name,
+                f"Run `manage.py migrate`. If it is still missing, `sqlmigrate {APP_LABEL}` shows how it is created.",
+            )
 
 
 def _unusable(ours: list[Any], indexes: list[Any], constraints: list[Any]) -> Iterator[Finding]:

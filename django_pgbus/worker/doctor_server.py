@@ -1,4 +1,4 @@
-"""The looks of `pgbus_doctor` at the server: its version and clock, and what it lets us do."""
+"""The looks of `pgbus_doctor` at the server: its version and clock, its connections and notifications."""
 
 from __future__ import annotations
 
@@ -63,16 +63,18 @@ def server() -> Findings:
 def room() -> Findings:
     """Look whether the living workers get their connections when all their threads work."""
     row = sql.ROOM.row()
-    limits = {
-        "max_connections": row.server_limit,
-        "the limit of the role": row.role_limit,
-        "the limit of the database": row.database_limit,
-    }
-    cause, most = min(((name, limit) for name, limit in limits.items() if limit >= 0), key=lambda pair: pair[1])
+    every = [
+        ("max_connections", row.server_limit, row.server_used),
+        ("the limit of the role", row.role_limit, row.role_used),
+        ("the limit of the database", row.database_limit, row.database_used),
+    ]
+    limits = [limit for limit in every if limit[1] >= 0]
+    cause, most, _ = min(limits, key=lambda limit: limit[1])
+    fullest, allowed, used = max(limits, key=lambda limit: limit[2] / max(limit[1], 1))
     workers = doctor_sql.LIVING_WORKERS.rows()
     needed = sum(worker.capacity + BESIDE_ITS_THREADS for worker in workers)
     short = needed > most
-    full = row.used > most * NEARLY_FULL
+    full = used > allowed * NEARLY_FULL
     if short:
         yield Finding(
             Grade.WARN,
@@ -85,12 +87,12 @@ def room() -> Findings:
         yield Finding(
             Grade.WARN,
             "connections",
-            f"{row.used} of {most} are in use ({cause}): soon a worker, or a request, gets none",
+            f"{used} of {allowed} are in use ({fullest}): soon a worker, or a request, gets none",
             "See who holds them in pg_stat_activity. Raise the limit, or put a pooler between.",
-            cause,
+            fullest,
         )
     if not short and not full:
-        yield Finding(Grade.OK, "connections", f"{row.used} of {most} in use, living workers take up to {needed}")
+        yield Finding(Grade.OK, "connections", f"{used} of {allowed} in use, living workers take up to {needed}")
 
 
 def notifications() -> Findings:
@@ -138,50 +140,3 @@ def _arrives(listener: Listener) -> tuple[bool, bool]:
         if test in listener.wait(left):
             return True, pooled
     return False, pooled
-
-
-# --- rights -------------------------------------------------------------------------------------------
-
-
-def permissions() -> Findings:
-    """Look whether the role may do what a worker does."""
-    role, found = sql.ROLE.row().role, []
-    for row in sql.LACKING.rows():
-        if row.lacking:
-            found.append(
-                Finding(
-                    Grade.FAIL,
-                    "permissions",
-                    f"the role {role} may not {', '.join(row.lacking)} on {row.name}",
-                    f'GRANT {", ".join(row.lacking)} ON {row.name} TO "{role}";',
-                    row.name,
-                )
-            )
-        if row.hides_rows:
-            found.append(
-                Finding(
-                    Grade.FAIL,
-                    "permissions",
-                    f"row level security may hide rows of {row.name} from the role {role}",
-                    f'ALTER TABLE {row.name} DISABLE ROW LEVEL SECURITY, or ALTER ROLE "{role}" BYPASSRLS.',
-                    row.name,
-                )
-            )
-        if row.foreign_log:
-            found.append(
-                Finding(
-                    Grade.WARN,
-                    "permissions",
-                    f"the role {role} does not own {row.name}: partitions are neither made ahead nor dropped",
-                    f'ALTER TABLE {row.name} OWNER TO "{role}", and its partitions, or GRANT the owner\'s role to it.',
-                    row.name,
-                )
-            )
-    yield from found
-    if not found:
-        sees = (
-            ""
-            if sql.ROLE.row().sees_all
-            else "; of the sessions of other roles it sees no age (GRANT pg_read_all_stats)"
-        )
-        yield Finding(Grade.OK, "permissions", f"the role {role} may do what a worker does{sees}")

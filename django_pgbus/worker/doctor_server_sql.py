@@ -19,7 +19,8 @@ SETTINGS = Statement(
     ORDER BY setting.name
     """
 )
-# A limit of -1 is none. `reserved_connections` is of PostgreSQL 16.
+# A limit of -1 is none. `reserved_connections` is of PostgreSQL 16. Without pg_read_all_stats the backend_type of other
+# roles' sessions is NULL; a client is then recognized by having both a role and a database.
 ROOM = Statement(
     sql="""
     SELECT current_setting('max_connections')::int
@@ -27,7 +28,11 @@ ROOM = Statement(
                - coalesce(current_setting('reserved_connections', true)::int, 0) AS server_limit,
            (SELECT role.rolconnlimit FROM pg_roles AS role WHERE role.rolname = session_user) AS role_limit,
            (SELECT base.datconnlimit FROM pg_database AS base WHERE base.datname = current_database()) AS database_limit,
-           (SELECT count(*) FROM pg_stat_activity AS session WHERE session.backend_type = 'client backend') AS used
+           count(*) AS server_used,
+           count(*) FILTER (WHERE session.usename = session_user) AS role_used,
+           count(*) FILTER (WHERE session.datname = current_database()) AS database_used
+    FROM pg_stat_activity AS session
+    WHERE coalesce(session.backend_type = 'client backend', session.usesysid IS NOT NULL AND session.datid IS NOT NULL)
     """
 )
 NOTIFY = Statement(
@@ -42,14 +47,22 @@ ROLE = Statement(
            pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all
     """
 )
-# Tables, sequences and logs; partitions are reached through their log.
+# Tables, sequences and logs. Partitions are reached through their log, and an identity column needs no privilege on its
+# sequence. Claims read pgbus_position like a table, and a worker reads django_migrations when it starts. A log is managed
+# by its owner, or through the SECURITY DEFINER functions if they have the same owner.
 LACKING = Statement(
     sql="""
     SELECT ours.relname::text AS name,
            ARRAY(
                SELECT wanted.privilege
                FROM unnest(
-                   CASE WHEN ours.relkind = 'S' THEN ARRAY['USAGE'] ELSE ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE'] END
+                   CASE
+                       WHEN ours.relname = 'django_migrations' THEN ARRAY['SELECT']
+                       WHEN ours.relname = 'pgbus_position' THEN ARRAY['USAGE', 'SELECT']
+                       WHEN ours.relkind = 'S' THEN ARRAY['USAGE']
+                       WHEN ours.relkind = 'p' THEN ARRAY['SELECT', 'INSERT', 'DELETE']
+                       ELSE ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']
+                   END
                ) WITH ORDINALITY AS wanted (privilege, place)
                WHERE NOT CASE
                    WHEN ours.relkind = 'S' THEN has_sequence_privilege(ours.oid, wanted.privilege)
@@ -58,14 +71,57 @@ LACKING = Statement(
                ORDER BY wanted.place
            ) AS lacking,
            ours.relkind <> 'S' AND row_security_active(ours.oid) AS hides_rows,
-           ours.relkind = 'p' AND NOT pg_has_role(ours.relowner, 'USAGE') AS foreign_log
+           ours.relkind = 'p' AND NOT CASE
+               WHEN pg_has_role(ours.relowner, 'USAGE') THEN has_schema_privilege(ours.relnamespace, 'CREATE')
+               ELSE coalesce(ours.relowner = definer.proowner, false)
+                   AND has_schema_privilege(ours.relowner, ours.relnamespace, 'CREATE')
+           END AS is_unmanaged,
+           quote_ident(pg_get_userbyid(coalesce(definer.proowner, ours.relowner))) AS manager,
+           ours.relnamespace::regnamespace::text AS schema
     FROM pg_class AS ours
-    WHERE ours.relname LIKE 'pgbus\\_%%'
+    LEFT JOIN pg_proc AS definer ON definer.oid = to_regproc('pgbus_attach_partition')
+    WHERE (ours.relname LIKE 'pgbus\\_%%' OR ours.relname = 'django_migrations')
       AND ours.relkind IN ('r', 'p', 'S')
-      AND NOT ours.relispartition
+      AND ours.relname !~ '^pgbus_stream_[0-9]+_p[0-9]+$'
+      AND NOT EXISTS (
+          SELECT FROM pg_depend AS depend
+          WHERE depend.classid = 'pg_class'::regclass AND depend.objid = ours.oid AND depend.deptype = 'i'
+            AND ours.relkind = 'S'
+      )
       AND pg_table_is_visible(ours.oid)
     ORDER BY ours.relname
     LIMIT 2000
+    """
+)
+# Asked when none of our tables is visible: PostgreSQL leaves a schema without USAGE out of the search path.
+CLOSED_SCHEMAS = Statement(
+    sql="""
+    SELECT ours.relnamespace::regnamespace::text AS name
+    FROM pg_class AS ours
+    WHERE ours.relname = 'pgbus_messages'
+      AND NOT has_schema_privilege(ours.relnamespace, 'USAGE')
+    ORDER BY name
+    LIMIT 20
+    """
+)
+# Everybody may execute these unless that was revoked. The trigger function is checked only when a trigger is created.
+LACKING_FUNCTIONS = Statement(
+    sql="""
+    SELECT routine.oid::regprocedure::text AS name
+    FROM pg_proc AS routine
+    WHERE routine.proname = ANY (%(names)s::name[])
+      AND pg_function_is_visible(routine.oid)
+      AND NOT has_function_privilege(routine.oid, 'EXECUTE')
+    ORDER BY name
+    LIMIT 100
+    """
+)
+LACKING_VIEWS = Statement(
+    sql="""
+    SELECT wanted.name
+    FROM unnest(%(names)s::text[]) AS wanted (name)
+    WHERE NOT has_table_privilege(wanted.name, 'SELECT')
+    ORDER BY wanted.name
     """
 )
 
@@ -167,44 +223,5 @@ SEQUENCES = Statement(
       AND pg_table_is_visible(ours.oid)
     ORDER BY ours.relname
     LIMIT 1000
-    """
-)
-# The highest id of a task or a batch, each by the end of its primary key.
-HIGHEST_ID = Statement(
-    sql="""
-    SELECT coalesce(greatest(
-               (SELECT max(id) FROM pgbus_messages),
-               (SELECT max(id) FROM pgbus_delayed),
-               (SELECT max(id) FROM pgbus_blocked_executions),
-               (SELECT max(id) FROM pgbus_archive),
-               (SELECT max(id) FROM pgbus_dead_letters),
-               (SELECT max(id) FROM pgbus_batches)
-           ), 0) AS highest
-    """
-)
-# The line is indexed by queue, priority and suspicion first: one step for each part of it that is known.
-HIGHEST_POSITION = Statement(
-    sql="""
-    SELECT coalesce(max(last.position), 0) AS highest
-    FROM (
-        SELECT level.queue, level.priority, level.suspect
-        FROM pgbus_levels AS level
-        ORDER BY level.queue, level.priority, level.suspect
-        LIMIT 2000
-    ) AS known
-    CROSS JOIN LATERAL (
-        SELECT message.position
-        FROM pgbus_messages AS message
-        WHERE message.queue = known.queue
-          AND message.priority = known.priority
-          AND message.suspect = known.suspect
-        ORDER BY message.position DESC
-        LIMIT 1
-    ) AS last
-    """
-)
-SERIAL = Statement(
-    sql="""
-    SELECT pg_get_serial_sequence(%(table)s::text, %(column)s::text)::regclass::text AS name
     """
 )

@@ -160,20 +160,23 @@ TABLES = Statement(
     """
 )
 
-# Without the rights of pg_read_all_stats only the sessions of the same role say how old they are.
+# Without pg_read_all_stats, sessions of other roles show their transaction ids, but no type, state or times: their
+# `seconds` is NULL.
 TRANSACTIONS = Statement(
     sql="""
     SELECT 'session' AS kind,
            pid::text AS name,
            concat_ws(', ', nullif(application_name, ''), usename, state) AS text,
            extract(epoch FROM statement_timestamp() - xact_start)::float8 AS seconds,
-           backend_xmin IS NOT NULL AS holds_snapshot,
-           coalesce(age(backend_xmin), 0) AS behind
+           backend_xmin IS NOT NULL OR backend_type IS NULL AS holds_snapshot,
+           coalesce(age(backend_xmin), age(backend_xid), 0) AS behind
     FROM pg_stat_activity
     WHERE datname = current_database()
-      AND backend_type = 'client backend'
       AND pid <> pg_backend_pid()
-      AND xact_start IS NOT NULL
+      AND CASE
+              WHEN backend_type IS NULL THEN usesysid IS NOT NULL AND coalesce(backend_xmin, backend_xid) IS NOT NULL
+              ELSE backend_type = 'client backend' AND xact_start IS NOT NULL
+          END
     UNION ALL
     SELECT 'prepared transaction',
            gid,
@@ -201,7 +204,7 @@ TRANSACTIONS = Statement(
            age(backend_xmin)
     FROM pg_stat_replication
     WHERE backend_xmin IS NOT NULL
-    ORDER BY seconds DESC
+    ORDER BY seconds DESC NULLS LAST
     LIMIT 1000
     """
 )

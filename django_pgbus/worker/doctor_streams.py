@@ -206,6 +206,8 @@ def _held_by(hold: Hold) -> str:
             return f"{low + 1:,} to {high:,} are being handled by worker {worker}"
         case HeldByEntry(position=position, attempts=attempts):
             return f"the entry at {position:,} has failed {attempts} times, and is to be tried again"
+        case HeldByHole(position=position, proven=False, writer=Writer() as writer):
+            return f"position {position:,} is missing, and the oldest transaction that may have it is {_named(writer)}"
         case HeldByHole(position=position):
             return f"position {position:,} is missing"
     raise AssertionError("unreachable")

@@ -8,7 +8,7 @@ from django_pgbus.worker import doctor_sql as sql
 from django_pgbus.worker.findings import Finding, Findings, Grade
 
 OLD: Final = 300.0  # seconds that a transaction or a snapshot may last
-FAR_BEHIND: Final = 1_000_000  # transactions that a replication slot may hold back
+FAR_BEHIND: Final = 1_000_000  # transactions that a holder of unknown age may hold back
 MANY_DEAD: Final = 10_000  # rows
 # Room on each page for the versions of its rows; a test reads the migrations.
 FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_stream_leases": 50}
@@ -71,7 +71,10 @@ def _table(row: Any) -> Findings:
 def transactions() -> Findings:
     """Look for what has been open for long, and for what holds back vacuum."""
     rows = sql.TRANSACTIONS.rows()
-    oldest = next((row for row in rows if row.kind in {"session", "prepared transaction"}), None)
+    timed = [row for row in rows if row.seconds is not None]
+    oldest = next((row for row in timed if row.kind in {"session", "prepared transaction"}), None)
+    hidden = len(rows) - len(timed)
+    unknown = f"; the age of {hidden} of other roles is hidden (GRANT pg_read_all_stats)" if hidden else ""
     if oldest is not None and oldest.seconds > OLD:
         yield Finding(
             Grade.WARN,
@@ -81,7 +84,7 @@ def transactions() -> Findings:
             oldest.name,
         )
     else:
-        yield Finding(Grade.OK, "transactions", f"the oldest is {oldest.seconds if oldest else 0:.0f} s old")
+        yield Finding(Grade.OK, "transactions", f"the oldest is {oldest.seconds if oldest else 0:.0f} s old{unknown}")
     holding = [row for row in rows if row.holds_snapshot and _is_long(row)]
     if holding:
         worst = max(holding, key=lambda row: row.behind)
@@ -93,12 +96,13 @@ def transactions() -> Findings:
             worst.name,
         )
     else:
-        yield Finding(Grade.OK, "snapshots", "none is held for long")
+        yield Finding(Grade.OK, "snapshots", f"none is held for long{unknown}")
 
 
 def _is_long(row: Any) -> bool:
     """Return whether it is; of what has no beginning, by how many transactions it is behind."""
-    is_long: bool = row.behind > FAR_BEHIND if row.kind in {"replication slot", "standby"} else row.seconds > OLD
+    has_no_age = row.seconds is None or row.kind in {"replication slot", "standby"}
+    is_long: bool = row.behind > FAR_BEHIND if has_no_age else row.seconds > OLD
     return is_long
 
 

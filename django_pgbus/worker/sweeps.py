@@ -12,7 +12,7 @@ from django_pgbus.insights import sweeps as insights
 from django_pgbus.queues import sweeps
 from django_pgbus.streams import sweeps as streams
 from django_pgbus.tasks import sweeps as tasks
-from django_pgbus.worker import sql
+from django_pgbus.worker import sequences, sql
 
 
 class Sweep(NamedTuple):
@@ -32,6 +32,7 @@ def forget_silent_workers() -> int:
 
 SWEEPS: Final = (
     Sweep("find levels", 60, sweeps.find_levels),
+    Sweep("advance sequences", 300, sequences.advance_all),
     Sweep("let go on what waits", 5, tasks.GoOn().sweep, tasks.BATCH, of="waiting"),
     Sweep("finish batches", 5, tasks.BatchEnder().sweep, of="batches"),
     Sweep("free slots of jobs that are nowhere", 60, tasks.SlotReaper().reap, of="slots"),

@@ -178,8 +178,8 @@ class World:
 
     @staticmethod
     def _fill_logs() -> None:
-        """One log that lacks a partition and has one to drop, and one that is short."""
-        for name, size in ("long", 2), ("short", 100):
+        """One log that lacks a partition, one that has a partition to drop, and one that is short."""
+        for name, size in ("long", 2), ("old", 3), ("short", 100):
             logs.ensure(name, retention=timedelta(0), partition_size=size)
             for _ in range(4):
                 appending.append(name, "1")
@@ -288,5 +288,5 @@ def test_a_sweep_locks_what_it_says_and_in_order(sweep: Any) -> None:
     world.leave_behind()
     text = sweep.function.__doc__ or ""
     locked = locked_by(sweep.function, text)
-    assert locked
+    assert bool(locked) != ("Locks: none." in text)
     assert set(locked) <= set(re.findall(r"\w+", text.split("Locks:")[1])), "its docstring says less"

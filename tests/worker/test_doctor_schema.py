@@ -175,6 +175,8 @@ def test_what_migrations_make_by_hand_is_missed_too(healthy, breaks, mends, wher
 def handwritten():
     """Return the SQL that migrations run by hand."""
     for module in pkgutil.iter_modules(django_pgbus.migrations.__path__):
+        if module.name.startswith("_"):
+            continue
         migration = importlib.import_module(f"django_pgbus.migrations.{module.name}").Migration
         for operation in migration.operations:
             if isinstance(operation, migrations.RunSQL):
@@ -186,7 +188,7 @@ def test_the_doctor_knows_everything_that_migrations_make_by_hand():
     assert set(re.findall(r"ADD CONSTRAINT (\w+)", text)) == {
         name for names in doctor_schema.CHECKS.values() for name in names
     }
-    assert set(re.findall(r"CREATE FUNCTION (\w+)", text)) == set(doctor_schema.FUNCTIONS)
+    assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(doctor_schema.FUNCTIONS)
     assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {doctor_sequences.IDS, doctor_sequences.POSITIONS}
     assert not re.findall(r"CREATE (?:UNIQUE )?INDEX|CREATE TRIGGER", text)
     room = re.findall(r"ALTER TABLE (\w+) SET \(\s*fillfactor = (\d+)", text)

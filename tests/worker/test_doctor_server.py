@@ -131,10 +131,7 @@ def as_reader(session_options):
     execute(f"CREATE ROLE {ROLE}")
     execute(f"GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {ROLE}")
     execute(f"GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO {ROLE}")
-    for (log,) in execute(
-        "SELECT oid::regclass FROM pg_class WHERE relname ~ '^pgbus_stream_[0-9]+$' AND relkind = 'p'"
-    ):
-        execute(f"ALTER TABLE {log} OWNER TO {ROLE}")
+    execute(f"GRANT SELECT ON SEQUENCE pgbus_position TO {ROLE}")
     session_options(f"-c role={ROLE}")
     yield
     execute(f"REASSIGN OWNED BY {ROLE} TO CURRENT_USER")
@@ -170,6 +167,7 @@ def test_rows_that_are_hidden_from_a_role_are_named(healthy, as_reader):
 
 def test_a_log_that_belongs_to_another_role_is_named(healthy, as_reader):
     ledger = a_stream()
+    execute(f"ALTER TABLE pgbus_stream_{ledger.id()} OWNER TO pg_database_owner")
     execute(f"GRANT ALL ON ALL TABLES IN SCHEMA public TO {ROLE}")
     execute(f"GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO {ROLE}")
     found = complaint("permissions", f"pgbus_stream_{ledger.id()}")

@@ -1,0 +1,181 @@
+"""A database role that owns nothing and has only grants on tables and sequences."""
+
+from __future__ import annotations
+
+import os
+from contextlib import contextmanager
+
+import pytest
+from django.db import ProgrammingError, transaction
+
+from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.sequences import advance
+from django_pgbus.streams import logs, partitions, sweeps
+from django_pgbus.worker import doctor_permissions, doctor_server_sql, doctor_vacuum, sequences
+from django_pgbus.worker.findings import Grade
+from tests.line import claim, put, succeed
+from tests.sessions import execute, sessions
+from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
+
+pytestmark = [
+    pytest.mark.django_db(transaction=True),
+    pytest.mark.usefixtures("declared"),
+    pytest.mark.needs_session("it sets the role of the session"),
+]
+
+ROLE = f"pgbus_runtime_{os.getpid()}"
+DEFINITION = """
+    SELECT regexp_replace(line, 'pgbus_stream_[0-9]+|Stream [a-z]+', '', 'g')
+    FROM pg_class AS relation
+    CROSS JOIN LATERAL (
+        SELECT concat_ws(' ', relkind, relowner, pg_get_expr(relpartbound, oid), obj_description(oid, 'pg_class'))
+        UNION ALL SELECT concat_ws(' ', attname, atttypid, attnotnull) FROM pg_attribute WHERE attrelid = relation.oid
+        UNION ALL SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = relation.oid
+        UNION ALL SELECT conname || pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = relation.oid
+        UNION ALL SELECT pg_get_triggerdef(oid) || tgenabled::text FROM pg_trigger WHERE tgrelid = relation.oid
+    ) AS lines (line)
+    WHERE relname ~ ('^pgbus_stream_' || %s::text || '(_|$)')
+    ORDER BY 1
+"""
+
+
+@pytest.fixture(autouse=True)
+def _role(transactional_db):
+    execute(f"CREATE ROLE {ROLE}")
+    yield
+    execute(f"DROP OWNED BY {ROLE}")
+    execute(f"DROP ROLE {ROLE}")
+
+
+@contextmanager
+def as_role():
+    execute(f"SET ROLE {ROLE}")
+    try:
+        yield
+    finally:
+        execute("RESET ROLE")
+
+
+def follow_the_doctor():
+    """Grant what the doctor asks for, and nothing more; return what it was about."""
+    with as_role():
+        found = [one for one in doctor_permissions.look() if one.grade is not Grade.OK]
+    for one in found:
+        execute(one.remedy)
+    with as_role():
+        assert [one.grade for one in doctor_permissions.look()] == [Grade.OK]
+    return {one.where for one in found}
+
+
+def test_the_grants_that_the_doctor_names_are_enough_for_jobs():
+    assert "django_migrations" in follow_the_doctor()
+    with as_role():
+        ids = put(2)
+        assert succeed(*claim()) == set(ids)
+        assert sequences.advance_all() == 0
+
+
+def test_a_log_grows_and_is_cut_back():
+    log = made(partition_size=10, retention=60)
+    follow_the_doctor()
+    with as_role():
+        with transaction.atomic():
+            for number in range(35):
+                log.append(number)
+        sweeps.make_partitions_ahead()
+        assert numbers(log) == [0, 1, 2, 3, 4, 5]
+    age(log, 120)
+    with as_role():
+        assert sweeps.drop_old_partitions() == 3
+        assert sweeps.trim_tail() == 6
+        assert logs.faults() == {}
+
+
+def test_a_stream_that_the_role_creates_equals_one_of_the_owner():
+    owners = made("owners", partition_size=10)
+    follow_the_doctor()
+    with as_role():
+        log = made(partition_size=10)
+        log.append("first")
+        assert payloads(log) == ["first"]
+    assert execute(DEFINITION, [log.id()]) == execute(DEFINITION, [owners.id()]) != []
+
+
+def test_a_log_without_grants_does_not_stop_the_sweeps_for_others():
+    log = made(retention=0)
+    follow_the_doctor()
+    made("later", retention=0).append(1)
+    with as_role():
+        log.append(1)
+        assert (sweeps.make_partitions_ahead(), sweeps.trim_tail(), sequences.advance_all()) == (0, 1, 0)
+
+
+def refused(text):
+    with as_role(), pytest.raises(ProgrammingError) as caught:
+        execute(text)
+    return sqlstate(caught.value) == "42501"
+
+
+def test_the_functions_refuse_a_role_that_may_only_read():
+    log = made(partition_size=10)
+    execute(f"GRANT SELECT ON ALL TABLES IN SCHEMA public TO {ROLE}")
+    assert refused(f"SELECT pgbus_create_log({log.id()})")
+    assert refused(f"SELECT pgbus_attach_partition({log.id()}, 7)")
+    assert refused(f"SELECT pgbus_detach_partition({log.id()}, 0)")
+    assert refused(f"SELECT pgbus_drop_partition({log.id()}, 0)")
+    assert numbers(log) == [0, 1, 2]
+
+
+def test_the_functions_refuse_a_table_of_another_owner():
+    log = made(partition_size=10)
+    follow_the_doctor()
+    foreign = partitions.partition(log.id(), 7)
+    execute(f"CREATE TABLE {foreign} (LIKE pgbus_stream_{log.id()} INCLUDING ALL)")
+    execute(f"ALTER TABLE {foreign} OWNER TO {ROLE}")
+    assert refused(f"SELECT pgbus_attach_partition({log.id()}, 7)")
+
+
+def test_usage_is_enough_to_advance_a_sequence():
+    follow_the_doctor()
+    (last,) = put()
+    with as_role():
+        assert advance("pgbus_task_id", last + 50)
+        assert put() == [last + 51]
+
+
+# --- the doctor ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("revoked", "where"),
+    [
+        ("USAGE ON SCHEMA public", "public"),
+        ("EXECUTE ON FUNCTION pg_control_system()", "pg_control_system()"),
+        ("SELECT ON pg_locks", "pg_locks"),
+    ],
+)
+def test_the_doctor_names_what_was_revoked_from_everybody(revoked, where):
+    follow_the_doctor()
+    with transaction.atomic():
+        execute(f"REVOKE {revoked} FROM PUBLIC")
+        assert follow_the_doctor() == {where}
+        transaction.set_rollback(True)
+
+
+def test_the_doctor_counts_the_connections_of_other_roles():
+    with sessions(2), as_role():
+        assert doctor_server_sql.ROOM.row().database_used >= 3
+
+
+def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):
+    monkeypatch.setattr(doctor_vacuum, "FAR_BEHIND", 1)
+    with sessions() as other:
+        other.open()
+        other.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        other.sql("SELECT 1")
+        for _ in range(3):
+            execute("SELECT pg_current_xact_id()")
+        with as_role():
+            found = {one.subject: one for one in doctor_vacuum.transactions()}
+        other.commit()
+        assert (found["snapshots"].grade, found["snapshots"].where) == (Grade.WARN, str(other.pid))
