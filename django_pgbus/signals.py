@@ -114,6 +114,9 @@ process_ended = Signal()  # name, worker, pid, code (negative: a signal), ending
 repair_failed = Signal()  # worker, count, exception: given up, the leases of these jobs will lapse
 stop_demanded = Signal()  # level (a worker.shutdown.Level), grace (seconds)
 worker_stalled = Signal()  # name, worker, pid, seconds, running (ids), stacks (text): no beat for a lease
+process_timed_out = (
+    Signal()
+)  # name, worker, pid, job (None: a stream handler), seconds, stacks: the supervisor killed it
 worker_resumed = Signal()  # name, worker, pid, seconds
 migrations_awaited = Signal()  # missing (names), database: said once, when `runworker` begins to wait
 migrations_unapplied = Signal()  # missing (names), database: of other apps; `runworker` starts without them

@@ -108,6 +108,14 @@ def _worker_stalled(*, name: str, pid: int, seconds: float, running: Any, stacks
     logger.error("Process %s (pid %d) has been silent for %.0f s; jobs %s.\n%s", name, pid, seconds, running, stacks)
 
 
+@line(signals.process_timed_out)
+def _process_timed_out(*, name: str, pid: int, job: int | None, seconds: float, stacks: str, **kwargs: Any) -> None:
+    run = "a stream handler" if job is None else f"job {job}"
+    logger.error(
+        "Killed process %s (pid %d): %s is past its timeout after %.0f s.\n%s", name, pid, run, seconds, stacks
+    )
+
+
 @line(signals.worker_resumed)
 def _worker_resumed(*, name: str, pid: int, seconds: float, **kwargs: Any) -> None:
     logger.warning("Process %s (pid %d) is back after %.0f s.", name, pid, seconds)

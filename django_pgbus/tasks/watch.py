@@ -2,7 +2,8 @@
 Ending sync runs that outlive their timeout or are superseded: an exception raised in their thread.
 
 Python delivers it at the next bytecode of that thread, so a long C call is not interrupted; past the hard limit
-the process has to go (semantics 8.5).
+the process has to go (semantics 8.5). The hard limits are also published, because a C call that holds the GIL stops
+the thread that enforces them.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import contextlib
 import ctypes
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
@@ -19,6 +20,7 @@ from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.tasks import scope
 
 HARD_MARGIN: Final = 10.0  # seconds between the soft limit and the end of the process
+EXIT_TIME: Final = 10.0  # seconds that a process has to exit by itself after it has found a stuck run
 
 
 class Held(Protocol):
@@ -27,10 +29,30 @@ class Held(Protocol):
     superseded: bool
 
 
+class Limits(Protocol):
+    """Where the supervisor reads the hard limits; see `worker/vitals.py`."""
+
+    def publish(self, key: Hashable, held: object, due_at: float) -> None:
+        """Write the hard limit of a run that begins in this thread."""
+
+    def postpone(self, key: Hashable, due_at: float) -> None:
+        """Move a hard limit."""
+
+    def withdraw(self, key: Hashable) -> None:
+        """Remove a hard limit."""
+
+
 @dataclass(slots=True)
-class _Armed:
+class _Timed:
     held: Held
     deadline: float
+    hard_limit: float
+    reprieved: bool = False
+    stuck: bool = False
+
+
+@dataclass(slots=True)
+class _Armed(_Timed):
     raised: bool = False
     started: scope.Scope | None = field(default_factory=scope.current)  # its programs and statements
 
@@ -43,16 +65,20 @@ class Watch:
     blocked, is as stuck as a thread that does not stop.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, limits: Limits | None = None) -> None:
+        self._limits = limits
         self._lock = threading.Lock()
         self._armed: dict[int, _Armed] = {}
-        self._awaited: dict[Held, float] = {}
+        self._awaited: dict[Held, _Timed] = {}
 
     def arm(self, held: Held, timeout: float | None = None) -> None:
         """Let this thread be interrupted: after `timeout` seconds, or when what it works on is superseded."""
         deadline = time.monotonic() + timeout if timeout is not None else float("inf")
+        me, hard_limit = threading.get_ident(), deadline + HARD_MARGIN
         with self._lock:
-            self._armed[threading.get_ident()] = _Armed(held, deadline)
+            if timeout is not None and self._limits is not None:
+                self._limits.publish(me, held, hard_limit)
+            self._armed[me] = _Armed(held, deadline, hard_limit)
 
     def disarm(self) -> None:
         """Let this thread alone again; one raised at the last moment may still come out of this call."""
@@ -61,6 +87,8 @@ class Watch:
         while me in self._armed:
             try:
                 with self._lock:
+                    if self._limits is not None:
+                        self._limits.withdraw(me)
                     self._armed.pop(me, None)
             except (TaskTimeout, TaskSuperseded) as error:
                 pending = error
@@ -75,23 +103,42 @@ class Watch:
         if timeout is None:
             yield
             return
+        deadline = time.monotonic() + timeout
         with self._lock:
-            self._awaited[held] = time.monotonic() + timeout + HARD_MARGIN
+            if self._limits is not None:
+                self._limits.publish(held, held, deadline + HARD_MARGIN)
+            self._awaited[held] = _Timed(held, deadline, deadline + HARD_MARGIN)
         try:
             armed()
             yield
         finally:
             with self._lock:
+                if self._limits is not None:
+                    self._limits.withdraw(held)
                 self._awaited.pop(held, None)
+
+    def reprieve(self, now: float) -> None:
+        """Give each overdue run its full margin from now, once: the process stood still, so no run could react."""
+        with self._lock:
+            for key, run in self._timed():
+                if run.deadline <= now and not (run.reprieved or run.stuck):
+                    run.reprieved, run.hard_limit = True, now + HARD_MARGIN
+                    self._postpone(key, run.hard_limit)
 
     def interrupt(self, now: float) -> list[Held]:
         """Raise in the threads whose time has come, and return what is past its hard limit."""
         with self._lock:
-            stuck = [held for held, hard_limit in self._awaited.items() if hard_limit <= now]
+            stuck = []
+            for key, run in self._timed():
+                if run.hard_limit <= now:
+                    stuck.append(run.held)
+                    if not run.stuck:
+                        run.stuck = True
+                        self._postpone(key, now + EXIT_TIME)
             for thread, armed in self._armed.items():
-                if armed.deadline + HARD_MARGIN <= now:
-                    stuck.append(armed.held)
-                elif not armed.raised and armed.deadline <= now:
+                if armed.stuck:
+                    continue
+                if not armed.raised and armed.deadline <= now:
                     armed.raised = True
                     _raise_in(thread, TaskTimeout)
                 elif not armed.raised and armed.held.superseded:
@@ -104,8 +151,15 @@ class Watch:
     def next_deadline(self) -> float:
         """Return the monotonic time at which `interrupt` has something to do."""
         with self._lock:
-            soft = (a.deadline + HARD_MARGIN if a.raised else a.deadline for a in self._armed.values())
-            return min([*soft, *self._awaited.values()], default=float("inf"))
+            soft = (a.hard_limit if a.raised else a.deadline for a in self._armed.values())
+            return min([*soft, *(run.hard_limit for run in self._awaited.values())], default=float("inf"))
+
+    def _timed(self) -> list[tuple[Hashable, _Timed]]:
+        return [*self._armed.items(), *self._awaited.items()]
+
+    def _postpone(self, key: Hashable, due_at: float) -> None:
+        if self._limits is not None:
+            self._limits.postpone(key, due_at)
 
 
 def _raise_in(thread: int, exception: type[BaseException] | None) -> None:

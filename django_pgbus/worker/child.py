@@ -18,19 +18,22 @@ from typing import Final
 
 from django.utils.module_loading import import_string
 
+from django_pgbus.queues import proxy_renewals
 from django_pgbus.worker import inheritance, programs
-from django_pgbus.worker.board import Board
+from django_pgbus.worker.board import Board, places_for
 from django_pgbus.worker.console import log_to_stderr
-from django_pgbus.worker.ledger import Ledger
+from django_pgbus.worker.ledger import Holding, Ledger
 from django_pgbus.worker.other_database import use_database
 from django_pgbus.worker.plan import ProcessPlan
 from django_pgbus.worker.project import set_up
 from django_pgbus.worker.reports import ReportReader, Reports
 from django_pgbus.worker.shutdown import STOP_SIGNALS, Level
 from django_pgbus.worker.starts import reporting_errors
+from django_pgbus.worker.vitals import Vitals
 
 MAIN: Final = "django_pgbus.worker.process.main"
 TELL_STACKS: Final = signal.SIGUSR2
+PROBE: Final = signal.SIGURG  # ignored by default; see `stand_in.py`
 ASK_FOR_STACKS: Final = b"?"
 LAST_BREATH: Final = 10.0  # seconds that atexit hooks and forgotten threads get
 MOST_STACKS: Final = 1 << 16
@@ -51,19 +54,24 @@ class Child:
         self.killed = False
         self.began = time.monotonic()
         self.heard = self.began  # when the last state arrived
+        self.beaten = self.began  # when the last heartbeat that reached the database was reported
         self.stacks = bytearray()
         self.sentinel_spoke = False
         reader, writer = _spawn.Pipe(duplex=False)
         stacks, stacks_of_child = _spawn.Pipe(duplex=True)
         self._stacks = stacks
         os.set_blocking(stacks.fileno(), False)
+        self._echoes, echoes_of_child = _spawn.Pipe(duplex=False)
+        os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
         self._board = Board.shared(_spawn, [capsule.threads for capsule in plan.capsules])
+        self.vitals = Vitals(_spawn, sum(places_for(capsule.threads) for capsule in plan.capsules))
         start_method = inheritance.chosen_start_method()
         # Not a daemon: the code of tasks may start processes of its own.
         self.process = _spawn.Process(
             target=run,
-            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._board, start_method),
+            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._board),
+            kwargs={"start_method": start_method, "vitals": self.vitals, "echoes": echoes_of_child},
             name=name,
             daemon=False,
         )
@@ -73,11 +81,13 @@ class Child:
         except BaseException:
             self.reader.close()
             stacks.close()
+            self._echoes.close()
             raise
         finally:
             # Only the child holds these ends now: its death closes them.
             writer.close()
             stacks_of_child.close()
+            echoes_of_child.close()
 
     def watched(self, *, reports: bool) -> list[int]:
         """Return the descriptors that become readable when it ends or, with `reports`, speaks."""
@@ -101,6 +111,8 @@ class Child:
             self.ledger.enter(message)
         if self.ledger.states != states:
             self.heard = time.monotonic()
+            if self.ledger.state.get("database") is not False:
+                self.beaten = self.heard
         return True
 
     def ask(self, level: Level) -> None:
@@ -111,6 +123,27 @@ class Child:
         self.killed |= level == Level.KILL
         number = {Level.DRAIN: signal.SIGTERM, Level.NOW: signal.SIGQUIT, Level.KILL: signal.SIGKILL}[level]
         self._signal(number)
+
+    def kill_for_timeout(self) -> None:
+        """Kill it because of the run that `ledger.timed_out` names."""
+        self._signal(signal.SIGKILL)
+
+    def held(self) -> list[Holding]:
+        """Return the jobs that it holds now."""
+        self.ledger.ran = self._board.running()
+        return self.ledger.held()
+
+    def probe(self) -> None:
+        """Send the signal that it echoes if it is scheduled, and answers if it can run Python."""
+        self.has_echoed()
+        self._signal(PROBE)
+
+    def has_echoed(self) -> bool:
+        """Return whether it has received a signal since the last call."""
+        try:
+            return bool(os.read(self._echoes.fileno(), 1 << 16))
+        except BlockingIOError:
+            return False
 
     def ask_for_stacks(self) -> None:
         """Let it write down where each of its threads stands; it answers if a thread of its own can run."""
@@ -147,6 +180,7 @@ class Child:
         self.ledger.ran = self._board.running()
         self.reader.close()
         self._stacks.close()
+        self._echoes.close()
         self.process.join()
         self.process.close()
 
@@ -182,7 +216,10 @@ def run(
     stacks: Connection,
     name: str,
     board: Board,
+    *,
     start_method: str | None,
+    vitals: Vitals,
+    echoes: Connection,
 ) -> None:
     """Begin, do the work, end: what runs in the child."""
     # In a process group of its own, Ctrl-C reaches only the supervisor, and what jobs started is left to drain.
@@ -190,17 +227,18 @@ def run(
     programs.start_guard(programs.marker_of(worker))
     inheritance.detach_from_terminal()
     inheritance.forget_start_method()
-    for ours in (reports, stacks):
+    for ours in (reports, stacks, echoes):
         os.set_inheritable(ours.fileno(), False)
     faulthandler.enable()
     faulthandler.register(TELL_STACKS, file=stacks, all_threads=True)
     threading.Thread(target=_tell_stacks, args=[stacks], name="stacks", daemon=True).start()
-    pipe = Reports(reports, board)
+    pipe = Reports(reports, board, vitals)
     pipe.send(("state", {"state": "starting"}))
     with reporting_errors(pipe):
         set_up(plan.project)
         inheritance.adopt_start_method(start_method)
-        inheritance.reset_signals_in_forks(STOP_SIGNALS, TELL_STACKS)
+        inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE), TELL_STACKS)
+        _answer_probes(vitals, echoes)
         use_database(plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
@@ -208,6 +246,15 @@ def run(
     pipe.send(("leaving", code))
     programs.announce_orderly_exit()
     leave(code)
+
+
+def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
+    """Let the supervisor tell a busy process from a frozen one, and count the renewals that it makes for a busy one."""
+    os.set_blocking(echoes.fileno(), False)
+    signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
+    signal.signal(PROBE, lambda number, frame: vitals.answer())
+    signal.siginterrupt(PROBE, False)
+    proxy_renewals.series = vitals.renewals
 
 
 def _tell_stacks(stacks: Connection) -> None:

@@ -26,7 +26,7 @@ class Ending(StrEnum):
     DONE = "done"  # nothing is held
     RECYCLED = "recycled"  # nothing is held
     STOPPED = "stopped"  # asked for: what it held goes back without counting an attempt
-    TIMED_OUT = "timed out"  # one job failed, the others go back without counting an attempt
+    TIMED_OUT = "timed out"  # one run failed, the other jobs go back without counting an attempt
     DIED = "died"  # unasked: started jobs keep their attempt, all are suspects
 
 
@@ -35,17 +35,17 @@ def ending(code: int, *, asked: Level, killed: bool, leaving: int | None, holds:
     Return why a child has ended.
 
     `code` is negative for a signal, as multiprocessing says it; `killed` is whether we sent SIGKILL; `leaving` is the
-    code it announced; `timed_out` whether it reported a hard timeout.
+    code it announced; `timed_out` whether it or the supervisor found a run past its hard limit.
     """
     ours = {
         -signal.SIGTERM: asked >= Level.DRAIN,  # It came before the child could take it over.
         -signal.SIGQUIT: asked >= Level.NOW,
-        -signal.SIGKILL: killed,
+        -signal.SIGKILL: killed and not timed_out,
         HELD_AT_STOP: asked >= Level.DRAIN or leaving == HELD_AT_STOP,
     }
     if ours.get(code):
         return Ending.STOPPED
-    if code == HARD_TIMEOUT and timed_out:
+    if code in {HARD_TIMEOUT, -signal.SIGKILL} and timed_out:
         return Ending.TIMED_OUT
     if holds:
         return Ending.DIED

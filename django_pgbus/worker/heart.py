@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.answers import PATIENCE
 from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
-from django_pgbus.queues import heartbeat
+from django_pgbus.queues import heartbeat, proxy_renewals
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker import sql
@@ -171,9 +171,10 @@ class Heart(ConnectedLoop):
             signals.elected.send_robust(sender=type(self), worker=self._worker)
 
     def _give_up_unconfirmed(self) -> None:
-        silent_since = time.monotonic() - self._plan.lease
+        lease = self._plan.lease
+        silent_since = time.monotonic() - lease
         for delivery in self._held.all():
-            if delivery.confirmed_at < silent_since and not delivery.superseded:
+            if proxy_renewals.last_confirmed(delivery.confirmed_at, lease) < silent_since and not delivery.superseded:
                 delivery.superseded = True
                 self._lose(delivery)
         self._give_up_more()

@@ -17,15 +17,22 @@ class Holding(NamedTuple):
     delivery: int
     started: bool
     suspect: bool
-    running: bool | None = None  # when the child ended; None if it does not tell
+    running: bool | None = None  # by its board; None if it does not tell
+    claimed_at: int | None = None  # see `Token`
+    constraint: str | None = None  # "slot" or "event" if more than its own lease may need renewing
 
 
 class TimedOut(NamedTuple):
-    """The job whose hard timeout ended the child."""
+    """The run whose hard timeout ended the child."""
 
-    id: int
+    id: int  # 0 for a stream handler
     max_attempts: int | None = None
     ran_for: float = 0.0
+    claimed_at: int | None = None
+
+    def is_of(self, held: Holding) -> bool:
+        """Return whether the run belongs to this claim, and not to an earlier one with the same id."""
+        return held.id == self.id and held.claimed_at == self.claimed_at
 
 
 class Ledger:
@@ -39,13 +46,15 @@ class Ledger:
         self.leaving: int | None = None
         self.start_error: tuple[str, bool] | None = None  # see starts.py
         self.declared = False  # the subscriptions of its code are written
-        self.ran: frozenset[int] | None = None  # what its board says, read once it has ended
-        self._claims: dict[int, tuple[int, bool]] = {}
+        self.ran: frozenset[int] | None = None  # what its board said when it was last read
+        self.ranges: dict[str, list[Any]] = {}  # the latest stream leases of each group; some may have ended
+        self._claims: dict[int, tuple[Any, ...]] = {}
         self._started: set[int] = set()
         self._kinds: dict[str, Callable[[Any], None]] = {
             "claimed": self._claimed,
             "started": self._start,
             "ended": self._end,
+            "ranges": self.ranges.update,
             "timed_out": self._time_out,
             "state": self._tell,
             "leaving": self._leave,
@@ -82,14 +91,15 @@ class Ledger:
                 id in self._started or (ran is not None and id in ran),
                 suspect,
                 None if ran is None else id in ran,
+                *more,
             )
-            for id, (delivery, suspect) in self._claims.items()
+            for id, delivery, suspect, *more in self._claims.values()
         ]
 
-    def _claimed(self, claims: Iterable[tuple[int, int, bool]]) -> None:
-        for id, delivery, suspect in claims:
-            self._claims[id] = (delivery, suspect)
-            self._started.discard(id)
+    def _claimed(self, claims: Iterable[tuple[Any, ...]]) -> None:
+        for claim in claims:
+            self._claims[claim[0]] = claim
+            self._started.discard(claim[0])
 
     def _start(self, ids: list[int]) -> None:
         # The report of a start is lazy and may come after that of its end.

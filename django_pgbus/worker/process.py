@@ -80,7 +80,7 @@ class Process:
         self._spread = random.random()  # noqa: S311
         self._stuck: Leased | None = None
         self._held = Held()
-        self._watch = Watch()
+        self._watch = Watch(reports and reports.vitals)
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._after_settlement, plan.beat)
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._armed)
@@ -248,7 +248,7 @@ class Process:
 
     def _leave_at_once(self, code: int) -> None:
         """End without waiting for threads that run jobs; the supervisor hands back what they held."""
-        if isinstance(self._stuck, Delivery):
+        if self._stuck is not None:
             self._reporter.timed_out(self._stuck)
         self._reporter.leaving(code)
         self._heart.stop()

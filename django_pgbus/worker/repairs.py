@@ -1,9 +1,8 @@
 """
 What the supervisor does in the database for a child that has ended, in a thread of its own.
 
-The supervisor itself must go on reading its other children and obeying signals while a database that is away lets
-a connection hang. A repair that fails is kept and tried again; each names (id, delivery), so one that comes late, or
-twice, changes nothing.
+a connection hang. A repair that fails is kept and tried again. Each names the token of its delivery, so one that
+comes late, or twice, changes nothing.
 """
 
 from __future__ import annotations
@@ -79,13 +78,14 @@ class Repair:
                 repairer.reap(self.held)
         else:
             if self.timed_out is not None:
-                for held in [held for held in self.held if held.id == self.timed_out.id]:
+                for held in [held for held in self.held if self.timed_out.is_of(held)]:
                     repairer.fail_timed_out(held, self.timed_out, self.worker)
                     self.held.remove(held)
             if self.held:
                 repairer.hand_back(self.held)
         repairer.hand_back_unreported(self.worker)
-        repairer.release_ranges(self.worker, stopped=self.ending is not Ending.DIED)
+        handler_timed_out = self.timed_out is not None and not self.timed_out.id
+        repairer.release_ranges(self.worker, stopped=self.ending is not Ending.DIED and not handler_timed_out)
         repairer.look_in_its_place(self.worker)
 
 
@@ -169,6 +169,7 @@ class DatabaseRepairs:
                 outcomes.HeldMessage(
                     id=job.id,
                     delivery=job.delivery,
+                    claimed_at=job.claimed_at,
                     started=job.started,
                     suspect=job.suspect,
                     running=job.running,
@@ -180,7 +181,9 @@ class DatabaseRepairs:
     def hand_back(self, held: Sequence[Holding]) -> None:
         """Put jobs back into the line."""
         self._connect()
-        lifecycle.hand_back([(job.id, job.delivery) for job in held])
+        lifecycle.hand_back(
+            (job.id, job.delivery) if job.claimed_at is None else (job.id, job.delivery, job.claimed_at) for job in held
+        )
 
     def fail_timed_out(self, held: Holding, timed_out: TimedOut, worker: uuid.UUID) -> None:
         """Settle the job whose hard timeout ended the process."""
@@ -188,6 +191,7 @@ class DatabaseRepairs:
         settled = lifecycle.fail_timed_out(
             held.id,
             held.delivery,
+            claimed_at=held.claimed_at,
             max_attempts=timed_out.max_attempts or get_settings().MAX_ATTEMPTS,
             ran_for=timed_out.ran_for,
             worker=str(worker),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from django_pgbus.queues.heartbeat import Held
@@ -29,7 +29,15 @@ class Reporter(Loop):
 
     def claimed(self, deliveries: Iterable[Delivery]) -> None:
         """Report claims, before anything of them runs."""
-        self._send("claimed", [(d.id, d.delivery, d.level.suspect) for d in deliveries])
+        claims = [
+            (d.id, d.delivery, d.level.suspect, d.claimed_at, None if d.constraints is None else _constraint(d))
+            for d in deliveries
+        ]
+        self._send("claimed", claims)
+
+    def holding(self, group: str, leases: Sequence[object]) -> None:
+        """Report the stream leases held for a group, before a handler runs under a new one."""
+        self._send("ranges", {group: leases})
 
     def started(self, delivery: Delivery) -> None:
         """Report a start; a suspect's before it runs, since it may be the last thing this process does."""
@@ -47,11 +55,15 @@ class Reporter(Loop):
         """Report that deliveries are settled or handed back."""
         self._send("ended", [d.id for d in deliveries])
 
-    def timed_out(self, delivery: Delivery) -> None:
-        """Report that this process has to go because of a run."""
+    def timed_out(self, delivery: object) -> None:
+        """Report that this process has to go because of a job, or of a stream handler."""
+        if not isinstance(delivery, Delivery):
+            self._send("timed_out", (0,))
+            return
         runnable = known(delivery)
         ran_for = time.monotonic() - delivery.started_at
-        self._send("timed_out", (delivery.id, runnable.policy.max_attempts if runnable else None, ran_for))
+        max_attempts = runnable.policy.max_attempts if runnable else None
+        self._send("timed_out", (delivery.id, max_attempts, ran_for, delivery.claimed_at))
 
     def state(self, **state: Any) -> None:
         """Report how this process is."""
@@ -80,3 +92,7 @@ class Reporter(Loop):
     def _send(self, kind: str, content: Any) -> None:
         if self._reports is not None and (content or kind in {"state", "leaving"}):
             self._reports.send((kind, content))
+
+
+def _constraint(delivery: Delivery) -> str:
+    return "slot" if delivery.event is None else "event"

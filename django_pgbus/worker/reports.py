@@ -1,10 +1,11 @@
 """
 What a child tells its supervisor: which jobs it holds, so that they can be handed back once it is gone.
 
-    ("claimed", [(id, delivery, suspect), ...])   before anything of it runs
+    ("claimed", [(id, delivery, suspect, claimed_at, constraint), ...])   before anything of it runs
+    ("ranges", {group: [lease, ...]})             the stream leases of a group, whenever it gets a new one
     ("started", [id, ...])                        at the latest 50 ms after; a suspect's before it runs
     ("ended", [id, ...])                          after its settlement was committed, or it was handed back
-    ("timed_out", (id, max_attempts, ran_for))    the hard timeout of this one ends the process (exit code 65)
+    ("timed_out", fields of `TimedOut`)           the hard timeout of this run ends the process (exit code 65)
     ("state", {...})                              once per beat; see `STATE`
     ("declared", True)                            the subscriptions of its code are written
     ("leaving", code)                             about to end on purpose
@@ -25,6 +26,7 @@ from multiprocessing.connection import Connection
 from typing import Any, Final
 
 from django_pgbus.worker.board import Board
+from django_pgbus.worker.vitals import Vitals
 
 # What a "state" may say; all of it optional.
 STATE: Final = {
@@ -45,9 +47,10 @@ AT_ONCE: Final = 1 << 18  # bytes read from one child before the others get thei
 class Reports:
     """The child's end. Safe for several threads; silent when the supervisor is gone (see `orphan.py`)."""
 
-    def __init__(self, connection: Connection, board: Board | None = None) -> None:
+    def __init__(self, connection: Connection, board: Board | None = None, vitals: Vitals | None = None) -> None:
         self._connection = connection
         self.board = board
+        self.vitals = vitals
         self._lock = threading.Lock()
         with contextlib.suppress(OSError, AttributeError):
             # A supervisor that is busy for a moment must not hold up the claims.

@@ -2,7 +2,7 @@
 The parent of the worker processes: starts them, replaces them, stops them, and sets right what they held.
 
 One thread that waits for reports, ends of children and signals, and in between for its next deadline. It touches no
-database itself (`repairs.py` does) and so always obeys.
+database itself (`repairs.py` and `stand_in.py` do) and so always obeys.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import dataclasses
 import time
 import uuid
+from collections.abc import Callable
 from multiprocessing.connection import wait
 from typing import Final
 
@@ -18,9 +19,11 @@ from django_pgbus.worker.child import MAIN, Child
 from django_pgbus.worker.endings import SOME_FAILED, Ending, ending
 from django_pgbus.worker.health import Status
 from django_pgbus.worker.loop import backoff
+from django_pgbus.worker.overruns import Overruns
 from django_pgbus.worker.plan import ProcessPlan, WorkerPlan
 from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairer, Repairs
 from django_pgbus.worker.shutdown import Demands, Level, demands
+from django_pgbus.worker.stand_in import Prober, Renewal, StandIn
 from django_pgbus.worker.starts import Starts
 from django_pgbus.worker.watchdog import Watchdog
 from django_pgbus.worker.zombies import inherits_orphans, reap_orphans
@@ -46,6 +49,7 @@ class Slot:
         self.name = name
         self.child: Child | None = None
         self.watchdog: Watchdog | None = None
+        self.monitors: tuple[Watchdog | Prober | Overruns, ...] = ()
         self.failures = 0
         self.start_at: float | None = 0.0  # None: not to be filled again
         self.repair: Repair | None = None
@@ -76,6 +80,7 @@ class Supervisor:
         repairer: Repairer | None = None,
         main: str = MAIN,
         starts: Starts | None = None,
+        renew: Callable[[Renewal], None] | None = None,
     ) -> None:
         """`wishes` are installed by the caller; `main` is the dotted path of what a child runs."""
         self.id = uuid.uuid4()
@@ -84,6 +89,9 @@ class Supervisor:
         self.slots = [Slot(f"{plan.name}:{n}" if plan.processes > 1 else plan.name) for n in range(plan.processes)]
         self._wishes = wishes or demands()
         self._repairs = Repairs(repairer or DatabaseRepairs(), self._wishes.poke)
+        self._stand_in = StandIn(plan.process)
+        self._renew = renew or self._stand_in.submit
+        self._look_at = float("inf")  # when a monitor wants the next turn
         self._main = main
         self._starts = starts
         self._turned = float("inf")  # While `runworker` waits for migrations nobody turns, and nothing is wrong.
@@ -109,6 +117,7 @@ class Supervisor:
             raise
         finally:
             left = self._repairs.outstanding
+            self._stand_in.stop()
             self._repairs.finish(1.0)
         if left:
             signals.repair_failed.send_robust(type(self), worker=self.id, count=left, exception=None)
@@ -147,9 +156,8 @@ class Supervisor:
         for slot in self.slots:
             if self.level == Level.RUN and (due_at := slot.due_at) is not None and now >= due_at:
                 self._start(slot, now)
-        for slot in self.slots:
-            if slot.watchdog is not None:
-                slot.watchdog.look(now)
+        moments = [monitor.look(now) for slot in self.slots for monitor in slot.monitors]
+        self._look_at = min((moment for moment in moments if moment is not None), default=float("inf"))
 
     def _wait(self) -> None:
         """Wait for somebody to speak, and listen."""
@@ -167,7 +175,7 @@ class Supervisor:
         return {fd for fd in wait([self._wishes.fileno(), *watched], seconds) if isinstance(fd, int)}
 
     def _patience(self, now: float) -> float:
-        moments = [now + LONGEST_WAIT]
+        moments = [now + LONGEST_WAIT, self._look_at]
         if self._deadline is not None and self._living():
             moments.append(self._deadline)
         if self.level == Level.RUN:
@@ -186,6 +194,7 @@ class Supervisor:
             signals.process_not_started.send_robust(type(self), name=slot.name, exception=error, restart=delay)
             return
         slot.child, slot.watchdog, slot.repair = child, Watchdog(child, self.plan.process.lease), None
+        slot.monitors = (slot.watchdog, Prober(child, self.plan.process.beat, self._renew), Overruns(child))
         signals.process_started.send_robust(type(self), name=slot.name, worker=child.id, pid=child.pid)
 
     def _process_plan(self) -> ProcessPlan:
@@ -218,7 +227,7 @@ class Supervisor:
         )
         self._declared |= books.declared
         held = books.held()
-        slot.child, slot.watchdog, slot.repair = None, None, None
+        slot.child, slot.watchdog, slot.repair, slot.monitors = None, None, None, ()
         orderly = not held and why in {Ending.DONE, Ending.RECYCLED}
         child.end_programs(orderly=orderly)  # First, so that no program runs beside the next attempt of its job.
         # It may have ended between a claim and its report, and nobody reports ranges of streams.

@@ -4,7 +4,7 @@ Names a worker process that no longer beats.
 No thread of the process can do that: a C call that keeps the GIL stops them all, and the heart with them. So the
 supervisor counts the seconds since the child's last state, and asks for the stacks; if no thread answers, it demands
 them by a signal whose handler needs no GIL (faulthandler). That reads frames of threads that may run, which can end a
-process, so it comes second. What is found is announced, not ended: the leases have lapsed, and the runs are fenced out.
+process, so it comes second. It only reports: `stand_in.py` keeps the leases, and `overruns.py` enforces timeouts.
 """
 
 from __future__ import annotations

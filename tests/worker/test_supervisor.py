@@ -86,7 +86,7 @@ class Running:
     """A supervisor in a thread of the test."""
 
     def __init__(self, main, *, argument="x", processes=1, **given):
-        self.ends, self.starts, self.stalls = [], [], []
+        self.ends, self.starts, self.stalls, self.renewals = [], [], [], []
         self.recorder = given.pop("recorder", Recorder())
         self.wishes = Demands()
         capsules = (Capsule(queues=(argument,), threads=1),)
@@ -95,6 +95,7 @@ class Running:
             WorkerPlan(process=plan, name="w", processes=processes),
             wishes=self.wishes,
             repairer=self.recorder,
+            renew=self.renewals.append,
             main=f"tests.worker.{main}" if "." in main else f"tests.worker.children.{main}",
         )
         self.code = None

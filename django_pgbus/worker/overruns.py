@@ -1,0 +1,107 @@
+"""
+Enforce hard limits from the supervisor, for a worker process that cannot do so because a C call holds the GIL.
+
+A run may be overdue only because another one holds the GIL. Killing the process would then restart a healthy job, so
+the supervisor waits. A thread that waits for the GIL is recognised in /proc: it wakes up every 5 ms and uses almost no
+CPU time. Without /proc, every overdue run counts as stuck.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from django_pgbus import signals
+from django_pgbus.worker.child import Child
+from django_pgbus.worker.ledger import TimedOut
+from django_pgbus.worker.vitals import Limit
+
+LOOK_EVERY: Final = 1.0  # seconds; a run must be overdue in two looks, so that its own process can act first
+STACKS_TAKE: Final = 0.2
+LONGEST_REPRIEVE: Final = 600.0  # seconds; the GIL may be held by a thread that the overdue run has started
+WAKEUPS_OF_A_WAITER: Final = 10  # between two looks, at least
+CPU_PER_WAKEUP: Final = 0.001  # seconds, at most
+
+
+class Usage(NamedTuple):
+    """What a thread has done so far."""
+
+    cpu: float = 0.0
+    wakeups: int = 0
+
+    def since(self, earlier: Usage) -> Usage:
+        """Return what it has done since an earlier look."""
+        return Usage(self.cpu - earlier.cpu, self.wakeups - earlier.wakeups)
+
+    @property
+    def waits_for_gil(self) -> bool:
+        """Return whether this is the usage of a thread that waits for the GIL."""
+        return self.wakeups >= WAKEUPS_OF_A_WAITER and self.cpu <= self.wakeups * CPU_PER_WAKEUP
+
+
+class Overruns:
+    """Watches the hard limits of one worker process."""
+
+    def __init__(self, child: Child) -> None:
+        self._child = child
+        self._next = 0.0
+        self._seen: dict[Limit, Usage] = {}
+        self._stuck: Limit | None = None
+
+    def look(self, now: float) -> float:
+        """Kill the process if one of its runs is stuck; return when to look again."""
+        if now < self._next:
+            return self._next
+        self._next = now + LOOK_EVERY
+        stuck, self._stuck = self._stuck, None
+        if stuck is not None and stuck in self._child.vitals.overdue(now):
+            self._kill(stuck, now)
+        elif (stuck := self._find_stuck(now)) is not None:
+            self._stuck, self._next = stuck, now + STACKS_TAKE
+            self._child.stacks.clear()
+            self._child.demand_stacks()
+        return self._next
+
+    def _find_stuck(self, now: float) -> Limit | None:
+        child = self._child
+        overdue = child.vitals.overdue(now)
+        before, self._seen = self._seen, {}
+        if not overdue or child.is_suspended:  # A suspended process loses its leases, and may be in a debugger.
+            return None
+        self._seen = {limit: usage_of(child.pid, limit.thread) for limit in overdue}
+        used = {limit: usage.since(before[limit]) for limit, usage in self._seen.items() if limit in before}
+        others = {job.id for job in child.held() if job.running} - {limit.id for limit in overdue}
+        has_other_work = bool(others or child.ledger.ranges)
+        stuck = [
+            limit
+            for limit, usage in used.items()
+            if not (has_other_work and usage.waits_for_gil and now < limit.due_at + LONGEST_REPRIEVE)
+        ]
+        return max(stuck, key=lambda limit: (not used[limit].waits_for_gil, used[limit].cpu), default=None)
+
+    def _kill(self, stuck: Limit, now: float) -> None:
+        child = self._child
+        child.ledger.timed_out = TimedOut(stuck.id, stuck.max_attempts or None, now - stuck.began, stuck.claimed_at)
+        child.kill_for_timeout()
+        signals.process_timed_out.send_robust(
+            type(self),
+            name=child.name,
+            worker=child.id,
+            pid=child.pid,
+            job=stuck.id or None,
+            seconds=now - stuck.began,
+            stacks=child.stacks.decode(errors="replace"),
+        )
+
+
+def usage_of(pid: int, thread: int) -> Usage:
+    """Return the CPU time and voluntary context switches of a thread; zeros where the system does not tell."""
+    folder = Path(f"/proc/{pid}/task/{thread}")
+    try:
+        fields = (folder / "stat").read_bytes().rpartition(b")")[2].split()
+        switches = re.search(rb"^voluntary_ctxt_switches:\s*(\d+)", (folder / "status").read_bytes(), re.MULTILINE)
+    except OSError:
+        return Usage()
+    return Usage((int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), int(switches[1]) if switches else 0)

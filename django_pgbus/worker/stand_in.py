@@ -1,0 +1,159 @@
+"""
+Renew the leases of a worker process whose heartbeat thread cannot run because a C call holds the GIL.
+
+When a heartbeat is late, the supervisor sends the process a signal. Python handles it in two steps: a C handler writes
+a byte at once (the echo), and a Python handler runs when the GIL is free (the answer).
+
+- No echo: the process is frozen, and loses its leases.
+- Echo and answer: Python runs, so the heartbeat cannot reach the database. The process loses its leases.
+- An echo without an answer: the process is busy, and the supervisor renews its leases.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import ClassVar, Final
+
+from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
+from django_pgbus.queues import heartbeat
+from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.streams import leases
+from django_pgbus.worker.child import Child
+from django_pgbus.worker.connected import ConnectedLoop
+from django_pgbus.worker.ledger import Holding
+from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.vitals import Vitals
+
+LATE: Final = 1.25  # heartbeat intervals
+SHORTEST_PROBE: Final = 0.1  # seconds
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Renewal:
+    """What a busy worker process holds, and when it was found to be busy."""
+
+    worker: uuid.UUID
+    jobs: list[Holding]
+    ranges: list[leases.Held]
+    vitals: Vitals
+    asked_at: float
+
+
+class Prober:
+    """Finds out why the heartbeat of one worker process is late, and asks for a renewal if the process is busy."""
+
+    def __init__(self, child: Child, beat: float, renew: Callable[[Renewal], None]) -> None:
+        self._child = child
+        self._beat = beat
+        self._renew = renew
+        self._takes = max(SHORTEST_PROBE, beat / 20)
+        self._probed_at: float | None = None
+        self._next = 0.0
+
+    def look(self, now: float) -> float:
+        """Send a probe or judge the last one; return when to look again."""
+        child = self._child
+        if now < (late_at := child.beaten + LATE * self._beat):
+            self._probed_at = None
+            return late_at
+        if now < self._next:
+            return self._next
+        self._next = now + self._beat / 4
+        if self._probed_at is None:
+            if len(child.ledger) or child.ledger.ranges:
+                self._probed_at, self._next = now, now + self._takes
+                child.probe()
+        elif not child.has_echoed():
+            self._next = now + self._takes
+        else:
+            if child.vitals.answered_at < self._probed_at and not child.is_suspended:
+                ranges = [held for group in child.ledger.ranges.values() for held in group]
+                self._renew(
+                    Renewal(worker=child.id, jobs=child.held(), ranges=ranges, vitals=child.vitals, asked_at=now)
+                )
+            self._probed_at = None
+        return self._next
+
+
+class StandIn(ConnectedLoop):
+    """Makes the renewals in a thread of its own. It has a connection only while a worker process is busy."""
+
+    part: ClassVar[str] = "supervisor"
+
+    def __init__(self, plan: ProcessPlan) -> None:
+        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500))
+        self._plan = plan
+        self._waiting: dict[uuid.UUID, Renewal] = {}
+        self._needed_until = 0.0
+        self._thread: threading.Thread | None = None
+
+    def submit(self, renewal: Renewal) -> None:
+        """Make the renewal as soon as possible. One that fails is not retried, because the next probe asks again."""
+        self._waiting[renewal.worker] = renewal
+        self._needed_until = renewal.asked_at + self._plan.beat
+        if self._thread is None:
+            self._thread = threading.Thread(target=self.run, name="pgbus-stand-in", daemon=True)
+            self._thread.start()
+        self.wake()
+
+    def step(self) -> float:
+        """Renew, or disconnect if no renewal has been asked for in a heartbeat interval."""
+        if time.monotonic() < self._needed_until:
+            return super().step()
+        self.disconnect()
+        return 3600.0
+
+    def connected(self) -> None:
+        """Use the session settings of the heartbeat."""
+        PIN_PLANS.hold()
+        IMPATIENT.hold(milliseconds=str(int(self._plan.beat * 500)))
+
+    def work(self) -> float:
+        """Make the waiting renewals."""
+        for worker in list(self._waiting):
+            renewal, sent = self._waiting.pop(worker), time.monotonic()
+            if sent < renewal.asked_at + self._plan.beat:  # An older probe does not prove that it is still busy.
+                renew(renewal, self._plan.lease)
+                renewal.vitals.renewed(sent, time.monotonic(), self._plan.lease)
+        return self._plan.beat
+
+
+def renew(renewal: Renewal, lease: float) -> None:
+    """
+    Renew jobs with their slots and event claims, and stream leases.
+
+    The worker process learns of lost leases and discard requests from its own next heartbeat.
+    Locks: messages, semaphore_slots, processed_events, stream_leases, stream_exceptions (all skipping).
+    """
+    held = heartbeat.Held()
+    held.add(_as_delivery(job) for job in renewal.jobs)
+    heartbeat.renew(held, lease)
+    if renewal.ranges:
+        leases.renew(renewal.ranges, lease)
+
+
+def _as_delivery(job: Holding) -> Delivery:
+    """Return a delivery with the fields that a renewal reads."""
+    return Delivery(
+        id=job.id,
+        delivery=job.delivery,
+        claimed_at=job.claimed_at or 0,
+        started=job.started,
+        constraints=None if job.constraint is None else "",
+        event=uuid.UUID(int=0) if job.constraint == "event" else None,
+        ended=job.started and job.running is False,
+        position=0,
+        level=Level("", 0),
+        attempts=0,
+        task="",
+        backend="",
+        payload="",
+        errors=None,
+        enqueued_at=datetime.now(UTC),
+        confirmed_at=0.0,
+    )

@@ -1,0 +1,97 @@
+"""
+Shared memory that lets the supervisor act for a worker process in which a C call holds the GIL.
+
+No Python code runs in such a process, so it cannot report anything. It therefore writes the hard limit of each run
+beforehand. All times are by the monotonic clock, which the processes of a host share.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import struct
+import threading
+import time
+from collections.abc import Hashable
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.runnable import known
+
+STREAM_GROUPS: Final = 1000  # room for the hard limits of this many stream handlers, beside those of the jobs
+_ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL = range(3)
+_LIMIT: Final = struct.Struct("ddqqqq")
+_DUE_AT: Final = struct.Struct("d")
+
+
+class Limit(NamedTuple):
+    """The hard limit of one run."""
+
+    due_at: float
+    began: float
+    thread: int  # the native id
+    id: int  # 0 for a stream handler
+    claimed_at: int
+    max_attempts: int  # 0 if it is not known
+
+
+class Vitals:
+    """Hard limits and answers to probes, which the worker process writes, and the renewals of the supervisor."""
+
+    def __init__(self, context: Any, runs: int) -> None:
+        """Allocate room for this many simultaneous jobs, shared with a process that `context` starts."""
+        self._times = context.RawArray(ctypes.c_double, 3)
+        self._limits = context.RawArray(ctypes.c_char, _LIMIT.size * (runs + STREAM_GROUPS))
+        self._free = list(range(0, len(self._limits), _LIMIT.size))
+        self._offsets: dict[Hashable, int] = {}
+
+    # --- in the worker process; `Watch` calls the first three under its lock ----------------------------
+
+    def publish(self, key: Hashable, held: object, due_at: float) -> None:
+        """Write the hard limit of a run that begins in this thread."""
+        if key not in self._offsets:
+            if not self._free:
+                return
+            self._offsets[key] = self._free.pop()
+        job = (0, 0, 0)
+        if isinstance(held, Delivery):
+            runnable = known(held)
+            job = (held.id, held.claimed_at, (runnable.policy.max_attempts or 0) if runnable else 0)
+        thread = threading.current_thread().native_id or 0
+        _LIMIT.pack_into(self._limits, self._offsets[key], due_at, time.monotonic(), thread, *job)
+
+    def postpone(self, key: Hashable, due_at: float) -> None:
+        """Move a hard limit."""
+        if key in self._offsets:
+            _DUE_AT.pack_into(self._limits, self._offsets[key], due_at)
+
+    def withdraw(self, key: Hashable) -> None:
+        """Remove the hard limit of a run that has ended."""
+        if key in self._offsets:
+            _DUE_AT.pack_into(self._limits, self._offsets[key], 0.0)
+            self._free.append(self._offsets.pop(key))
+
+    def answer(self) -> None:
+        """Record that Python code runs."""
+        self._times[_ANSWERED] = time.monotonic()
+
+    def renewals(self) -> tuple[float, float]:
+        """Return the series of renewals that `proxy_renewals` asks for."""
+        last = self._times[_LAST_RENEWAL]  # Read first and written last: a torn read never extends a lease.
+        return self._times[_FIRST_RENEWAL], last
+
+    # --- in the supervisor ------------------------------------------------------------------------------
+
+    @property
+    def answered_at(self) -> float:
+        """Return when the worker process last answered a probe."""
+        return float(self._times[_ANSWERED])
+
+    def overdue(self, now: float) -> set[Limit]:
+        """Return the runs that are past their hard limit."""
+        return {Limit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
+
+    def renewed(self, sent: float, committed: float, lease: float) -> None:
+        """Record a renewal. It starts a new series if the previous one had expired by then."""
+        if committed > self._times[_LAST_RENEWAL] + lease:
+            self._times[_FIRST_RENEWAL] = committed
+        self._times[_LAST_RENEWAL] = sent
