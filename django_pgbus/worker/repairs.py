@@ -1,6 +1,7 @@
 """
 What the supervisor does in the database for a child that has ended, in a thread of its own.
 
+The supervisor itself must go on reading its other children and obeying signals while a database that is away lets
 a connection hang. A repair that fails is kept and tried again. Each names the token of its delivery, so one that
 comes late, or twice, changes nothing.
 """
