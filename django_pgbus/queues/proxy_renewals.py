@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 
 def _never() -> tuple[float, float]:
@@ -13,6 +13,8 @@ def _never() -> tuple[float, float]:
 # Returns the latest unbroken series of renewals: when the first was committed and when the last was sent, by the
 # monotonic clock. A supervised worker process replaces it.
 series: Callable[[], tuple[float, float]] = _never
+# Tells the supervisor which stream leases a group holds, so that it can renew them. Replaced likewise.
+report_ranges: Callable[[str, Sequence[object]], None] = lambda group, leases: None  # noqa: E731
 
 
 def last_confirmed(confirmed_at: float, lease: float) -> float:

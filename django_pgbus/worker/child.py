@@ -21,7 +21,7 @@ from django.utils.module_loading import import_string
 from django_pgbus.queues import proxy_renewals
 from django_pgbus.worker import inheritance, programs
 from django_pgbus.worker.board import Board, places_for
-from django_pgbus.worker.console import log_to_stderr
+from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lines
 from django_pgbus.worker.ledger import Holding, Ledger
 from django_pgbus.worker.other_database import use_database
 from django_pgbus.worker.plan import ProcessPlan
@@ -229,6 +229,7 @@ def run(
     inheritance.forget_start_method()
     for ours in (reports, stacks, echoes):
         os.set_inheritable(ours.fileno(), False)
+    write_whole_lines()
     faulthandler.enable()
     faulthandler.register(TELL_STACKS, file=stacks, all_threads=True)
     threading.Thread(target=_tell_stacks, args=[stacks], name="stacks", daemon=True).start()
@@ -239,6 +240,8 @@ def run(
         inheritance.adopt_start_method(start_method)
         inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE), TELL_STACKS)
         _answer_probes(vitals, echoes)
+        proxy_renewals.series = vitals.renewals
+        proxy_renewals.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
         use_database(plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
@@ -249,12 +252,11 @@ def run(
 
 
 def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
-    """Let the supervisor tell a busy process from a frozen one, and count the renewals that it makes for a busy one."""
+    """Let the supervisor tell a busy process from a frozen one."""
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
     signal.signal(PROBE, lambda number, frame: vitals.answer())
     signal.siginterrupt(PROBE, False)
-    proxy_renewals.series = vitals.renewals
 
 
 def _tell_stacks(stacks: Connection) -> None:
@@ -266,7 +268,7 @@ def _tell_stacks(stacks: Connection) -> None:
 
 def leave(code: int) -> None:
     """End this process with `code`: in order, or after a while without."""
-    timer = threading.Timer(LAST_BREATH, os._exit, [code])
+    timer = threading.Timer(LAST_BREATH, exit_now, [code])
     timer.daemon = True
     timer.start()
     sys.exit(code)

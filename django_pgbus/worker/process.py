@@ -8,7 +8,6 @@ supervisor, which hands it back after this process is gone.
 
 from __future__ import annotations
 
-import os
 import random
 import threading
 import time
@@ -28,6 +27,7 @@ from django_pgbus.tasks.watch import Watch
 from django_pgbus.worker.board import Board, places_for
 from django_pgbus.worker.capsule import Capsule
 from django_pgbus.worker.completer import Completer
+from django_pgbus.worker.console import exit_now
 from django_pgbus.worker.consumer import Consumer
 from django_pgbus.worker.deadlines import Deadlines
 from django_pgbus.worker.dispatcher import Dispatcher
@@ -254,7 +254,7 @@ class Process:
         self._heart.stop()
         self._threads[self._heart].join(1.0)
         if self._supervised:
-            os._exit(code)
+            exit_now(code)
 
     # --- what the loops tell each other ---------------------------------------------------------------
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any, Final
 
 from django_pgbus.queues.heartbeat import Held
@@ -34,10 +34,6 @@ class Reporter(Loop):
             for d in deliveries
         ]
         self._send("claimed", claims)
-
-    def holding(self, group: str, leases: Sequence[object]) -> None:
-        """Report the stream leases held for a group, before a handler runs under a new one."""
-        self._send("ranges", {group: leases})
 
     def started(self, delivery: Delivery) -> None:
         """Report a start; a suspect's before it runs, since it may be the last thing this process does."""

@@ -48,6 +48,7 @@ def leased(**fields):
         "payload": '{"args": [], "kwargs": {}}',
         "delivery": 1,
         "attempts": 1,
+        "claimed_at": timezone.now(),
     }
     return Message.objects.create(**{**row, "leased_until": soon, "worker": uuid.uuid4(), **fields})
 
