@@ -19,6 +19,8 @@ from django.conf import settings as django_settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 
+from django_pgbus.reprs import short_repr
+
 ANY_QUEUE = "*"
 EVENT_QUEUE = "@"  # what the name of a queue of events begins with
 ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
@@ -108,7 +110,7 @@ def problems(declared: Any) -> Iterator[tuple[str, str]]:
         if name not in known:
             near = difflib.get_close_matches(str(name).upper(), known, n=1)
             yield (
-                f"PGBUS has no setting {name!r}.",
+                f"PGBUS has no setting {short_repr(name)}.",
                 f"Did you mean {near[0]!r}?" if near else f"Known are: {', '.join(sorted(known))}.",
             )
             continue
@@ -162,22 +164,22 @@ def _read(setting: Any, value: Any) -> Any:
         return value
     if kind == "flag":
         if not isinstance(value, bool):
-            raise TypeError(f"must be True or False, not {value!r:.80}.")
+            raise TypeError(f"must be True or False, not {short_repr(value)}.")
         return value
     if isinstance(value, timedelta) and kind == "duration":
         value = value.total_seconds()
     if isinstance(value, bool) or not isinstance(value, (int, float)) or value != value:
         raise TypeError(
-            f"must be a number{' of seconds or a timedelta' if kind == 'duration' else ''}, not {value!r:.80}."
+            f"must be a number{' of seconds or a timedelta' if kind == 'duration' else ''}, not {short_repr(value)}."
         )
     if kind == "count" and not isinstance(value, int):
-        raise TypeError(f"must be a whole number, not {value!r:.80}.")
+        raise TypeError(f"must be a whole number, not {short_repr(value)}.")
     if value in (float("inf"), float("-inf")):
-        raise ValueError(f"must be finite, not {value!r:.80}.")
+        raise ValueError(f"must be finite, not {short_repr(value)}.")
     if low is not None and value < low:
-        raise ValueError(f"must be at least {low:g}, not {value!r:.80}.")
+        raise ValueError(f"must be at least {low:g}, not {short_repr(value)}.")
     if kind == "share" and value > 1:
-        raise ValueError(f"must be at most 1, not {value!r:.80}.")
+        raise ValueError(f"must be at most 1, not {short_repr(value)}.")
     return value if kind == "count" else float(value)
 
 
