@@ -179,7 +179,7 @@ def wake_after_commit(rows: Iterable[tuple[str, int, bool, int]]) -> None:
         once_committed(lambda: wake_for(rows))
 
 
-def once_committed(call: Callable[[], None]) -> None:
+def once_committed(call: Callable[[], object]) -> None:
     """Call once the caller's transaction is committed; never where Django runs no hooks (autocommit is off)."""
     connection = connections[database()]
     if connection.in_atomic_block or connection.get_autocommit():
