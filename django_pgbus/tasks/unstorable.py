@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
-from django_pgbus import signals
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
-from django_pgbus.tasks import sentry
 from django_pgbus.tasks.failures import describe, path_of
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
@@ -57,25 +56,12 @@ def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutO
         )
     if outcome.error is None:
         return outcome
-    entry = json.loads(outcome.error)
+    entry: dict[str, Any] = {"exception": "", "attempt": delivery.attempts}
+    with contextlib.suppress(ValueError):
+        entry |= json.loads(outcome.error)
     entry["exception"] = _ascii(str(entry["exception"]))
     entry["traceback"] = _ascii(f"The database refused to store the traceback ({_reason(error)}); see the worker log.")
     return replace(outcome, error=json.dumps(entry))
-
-
-def announce_refused(success: Success, error: BaseException) -> None:
-    """Send `task_dead_lettered` for a success whose substitute has been written."""
-    refused, delivery = refused_result(error), success.delivery
-    with sentry.reported_once(refused, sentry.about_job(delivery)):
-        signals.task_dead_lettered.send_robust(
-            sender=None,
-            delivery=delivery,
-            exception=refused,
-            reason="gave_up",
-            traceback=describe(refused).traceback,
-            exc_info=refused,
-            logged=False,
-        )
 
 
 def _reason(error: BaseException) -> str:

@@ -1,0 +1,122 @@
+"""A failure can always be stored: masked first, then escaped and shortened."""
+
+from __future__ import annotations
+
+import json
+import traceback
+import uuid
+
+import pytest
+from django.db import connection, connections
+
+from django_pgbus.postgres import encoding
+from django_pgbus.tasks.failures import TRACEBACK_BYTES, describe
+from django_pgbus.tasks.masking import MASK, without
+from django_pgbus.testing import run_enqueued
+from tests.line import COMMITTED
+from tests.sessions import execute
+from tests.tasks import troubled
+
+SECRET = "\n".join(f"secret-{number}" for number in range(3000))
+
+
+def caught(error, cause=None):
+    try:
+        raise error from cause
+    except BaseException as raised:
+        return raised
+
+
+def noted(text):
+    error = ValueError("start")
+    error.add_note(text)
+    return error
+
+
+def circular(text):
+    first, second = ValueError(f"start {text}"), KeyError(text)
+    first.__context__, second.__context__ = second, first
+    return first
+
+
+def chained(text):
+    error = None
+    for _ in range(100):
+        error = caught(ValueError(f"start {text}"), error)
+    return error
+
+
+SHAPES = {
+    "message": lambda text: caught(ValueError(f"start {text}")),
+    "exit": lambda text: caught(SystemExit(f"start {text}")),
+    "cause": lambda text: caught(ValueError("start"), caught(KeyError(text))),
+    "note": lambda text: caught(noted(text)),
+    "group": lambda text: caught(ExceptionGroup("start", [caught(ValueError(text)) for _ in range(20)])),
+    "circle": lambda text: caught(ValueError("start"), circular(text)),
+    "chain": chained,
+    "syntax": lambda text: caught(SyntaxError("start", ("config.py", 1, 1, text))),
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_a_long_failure_keeps_its_frames_and_the_start_of_its_message(shape):
+    text = describe(SHAPES[shape]("€\x00\ud800" * 10_000)).traceback
+    assert len(text.encode()) <= TRACEBACK_BYTES
+    assert "in caught" in text
+    assert ": start" in text
+    assert "\x00" not in text
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_a_long_secret_is_masked_before_anything_is_cut(shape):
+    error = SHAPES[shape](SECRET)
+    described = describe(error, scrub=lambda text: without(text, [SECRET]))
+    for text in (described.traceback, "".join(traceback.format_exception(described.exc_info))):
+        assert "secret-" not in text
+        assert "in caught" in text
+        assert f"{type(error).__name__}: start" in text
+
+
+def test_a_deep_stack_keeps_its_innermost_frame():
+    def ping():
+        pong()
+
+    def pong():
+        ping()
+
+    with pytest.raises(RecursionError) as raised:
+        ping()
+    text = describe(raised.value).traceback
+    assert len(text.encode()) <= TRACEBACK_BYTES
+    assert text.splitlines()[-1].startswith("RecursionError")
+
+
+@pytest.mark.django_db
+def test_a_job_stores_and_logs_no_part_of_a_long_secret(caplog):
+    result = troubled.signs.enqueue(SECRET)
+    troubled.backs_off_badly.enqueue(SECRET)
+    run_enqueued(raise_failures=False)
+    result.refresh()
+    assert f"cannot sign {MASK} today" in result.errors[0].traceback
+    assert "in signs" in result.errors[0].traceback
+    assert "in quotes_the_token" in caplog.text
+    assert "secret-" not in caplog.text
+
+
+@COMMITTED
+@pytest.mark.parametrize(("name", "kept"), [("LATIN1", "ü \\u20ac"), ("SQL_ASCII", "\\xfc \\u20ac")])
+def test_a_database_in_another_encoding_accepts_any_failure(name, kept, monkeypatch):
+    monkeypatch.setattr(encoding, "_by_alias", {})
+    database = f"test_{uuid.uuid4().hex}"
+    execute(f"CREATE DATABASE {database} ENCODING '{name}' LOCALE 'C' TEMPLATE template0")
+    other = type(connections["default"])({**connection.settings_dict, "NAME": database}, "default")
+    try:
+        with other.cursor() as cursor:
+            described = describe(caught(type("Ошибка", (Exception,), {})("ü € \x00 \ud800 🙂")))
+            entry = json.dumps({"exception": described.path, "traceback": described.traceback})
+            cursor.execute("SELECT %s::jsonb->>'traceback', %s::text", [entry, described.traceback])
+            assert cursor.fetchone() == (described.traceback, described.traceback)
+    finally:
+        other.close()
+        execute(f"DROP DATABASE {database} WITH (FORCE)")
+    assert kept in described.traceback
