@@ -6,12 +6,13 @@ from typing import Any
 
 from django import template
 
-from django_pgbus.admin.overview import overview
-
 register = template.Library()
 
 
 @register.inclusion_tag("admin/pgbus/overview.html", takes_context=True)
 def pgbus_overview(context: dict[str, Any]) -> dict[str, Any]:
     """Show how the things stand whose pages this person may see."""
+    # Django imports every tag library, also in a project that has not installed the admin.
+    from django_pgbus.admin.overview import overview
+
     return overview(context.get("app_list") or [])
