@@ -145,6 +145,15 @@ def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, r
     return 0
 
 
+def holds_the_gil_for_good(
+    plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str
+) -> int:
+    demands = _begin(reports, ("claimed", [(7, 1, False)]), ("started", [7]))
+    threading.Thread(target=ctypes.PyDLL(None).sleep, args=[600]).start()
+    _until(demands, Level.KILL)
+    return 0
+
+
 def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Run Python in many threads, frame in and frame out, and report nothing of it."""
     demands = _begin(reports, ("claimed", [(7, 1, False)]), ("started", [7]))

@@ -1,0 +1,100 @@
+"""The supervisor renews leases only for a process that is busy, and the process counts only timely renewals."""
+
+import multiprocessing
+import os
+import signal
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from django_pgbus.queues import proxy_renewals
+from django_pgbus.tasks.watch import HARD_MARGIN, Watch
+from django_pgbus.worker.ledger import Holding, Ledger, TimedOut
+from django_pgbus.worker.stand_in import Prober
+from django_pgbus.worker.vitals import Vitals
+
+from .test_supervisor import _light_children, eventually, running  # noqa: F401
+
+LEASE = 30.0
+
+
+class Run:
+    superseded = False
+
+
+@pytest.fixture
+def vitals():
+    return Vitals(multiprocessing.get_context("spawn"), 1)
+
+
+@pytest.mark.parametrize(
+    ("beaten", "echoes", "answers", "is_renewed"),
+    [(0, True, False, True), (0, True, True, False), (0, False, False, False), (1000, True, False, False)],
+    ids=["busy", "cut off", "frozen", "heartbeat on time"],
+)
+def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
+    ledger = Ledger()
+    ledger.enter(("claimed", [(1, 1, False)]))
+    child = SimpleNamespace(
+        id=None,
+        beaten=beaten,
+        ledger=ledger,
+        held=ledger.held,
+        probe=lambda: None,
+        has_echoed=lambda: echoes,
+        is_suspended=False,
+        vitals=SimpleNamespace(answered_at=float("inf") if answers else 0.0),
+    )
+    renewals = []
+    prober = Prober(child, 10.0, renewals.append)
+    for now in range(100):
+        prober.look(now)
+    assert bool(renewals) is is_renewed
+
+
+@pytest.mark.parametrize(
+    ("renewed_at", "expected"),
+    [([], 100), ([40], 100), ([115, 140, 165], 165), ([135, 140], 100), ([115, 150], 100)],
+    ids=["never", "before the claim", "unbroken", "began too late", "interrupted"],
+)
+def test_renewals_count_only_without_a_gap(vitals, monkeypatch, renewed_at, expected):
+    monkeypatch.setattr(proxy_renewals, "series", vitals.renewals)
+    for moment in renewed_at:
+        vitals.renewed(moment, moment + 0.1, LEASE)
+    assert proxy_renewals.last_confirmed(100, LEASE) == expected
+
+
+def test_a_hard_limit_is_published_while_its_run_lasts(vitals):
+    watch, later = Watch(vitals), time.monotonic() + 1000
+    watch.arm(Run(), 100)
+    with watch.awaiting(Run(), 100, lambda: None):
+        assert (len(vitals.overdue(time.monotonic())), len(vitals.overdue(later))) == (0, 2)
+    watch.disarm()
+    assert vitals.overdue(later) == set()
+
+
+def test_a_run_gets_its_margin_once_more_after_the_process_stood_still(vitals):
+    watch, run, back = Watch(vitals), Run(), time.monotonic() + 1000
+    with watch.awaiting(run, 1, lambda: None):
+        watch.reprieve(back)
+        assert (watch.interrupt(back), vitals.overdue(back)) == ([], set())
+        watch.reprieve(back + HARD_MARGIN)
+        assert watch.interrupt(back + HARD_MARGIN) == [run]
+
+
+def test_the_timeout_of_an_old_run_does_not_fail_a_new_job_with_the_same_id():
+    held = Holding(1, 1, started=True, suspect=False, claimed_at=2000)
+    assert [TimedOut(1, claimed_at=claimed_at).is_of(held) for claimed_at in (1000, 2000)] == [False, True]
+
+
+@pytest.mark.processes
+def test_a_process_that_is_suspended_in_its_c_call_gets_no_more_renewals():
+    with running("holds_the_gil_for_good", lease=1.0, beat=0.3) as run:
+        child = run.child()
+        assert [job.id for job in eventually(lambda: run.renewals)[0].jobs] == [7]
+        os.kill(child.pid, signal.SIGSTOP)
+        eventually(lambda: child.is_suspended)
+        suspended_at = time.monotonic()
+        time.sleep(1.0)  # Several probes; there is no event to wait for.
+        assert [renewal for renewal in run.renewals if renewal.asked_at > suspended_at] == []
