@@ -6,15 +6,15 @@ MUTATIONS = (
     # Settlement and leases
     Mutation(
         "success-ignores-delivery",
-        after="AS outcome (id, delivery, result, ran_for, ended_ago) WHERE message.id = ANY (ARRAY[outcome.id])",
-        old="AND message.delivery = outcome.delivery",
+        after="AS outcome (id, delivery, claimed_at, result, ran_for, ended_ago) WHERE message.id = ANY (ARRAY[outcome.id])",
+        old="AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))",
         new="",
         tests=("tests/races/test_fencing.py",),
     ),
     Mutation(
         "retry-ignores-delivery",
         after="delay, reason, error, ran_for, ended_ago) WHERE message.id = ANY (ARRAY[outcome.id])",
-        old="AND message.delivery = outcome.delivery",
+        old="AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))",
         new="",
         tests=("tests/races/test_fencing.py",),
     ),
@@ -26,7 +26,7 @@ MUTATIONS = (
     ),
     Mutation(
         "heartbeat-renews-expired-lease",
-        after="WHERE message.delivery = held.delivery AND (",
+        after="to_timestamp(held.claimed_at / 1e6)) AND (",
         old="message.leased_until > statement_timestamp()",
         new="true",
         tests=("tests/races/test_expired_leases.py",),
@@ -45,7 +45,7 @@ MUTATIONS = (
     ),
     Mutation(
         "lost-commit-reply-not-checked",
-        old="if mine[row.id] == row.delivery",
+        old="if mine[row.id].delivery == row.delivery",
         new="if False",
         tests=("tests/races/test_lost_replies.py",),
     ),
@@ -64,8 +64,8 @@ MUTATIONS = (
     ),
     Mutation(
         "superseded-transactional-job-commits",
-        old="if not lifecycle.succeed([success], ended):",
-        new="if lifecycle.succeed([success], ended) is None:",
+        old="bool(lifecycle.succeed([success], success.ended))",
+        new="lifecycle.succeed([success], success.ended) is not None",
         tests=("tests/races/test_transactional.py",),
     ),
     # Concurrency limits and unique keys
