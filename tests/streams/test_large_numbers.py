@@ -8,8 +8,10 @@ import re
 import pytest
 from django.db import transaction
 
+from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import partitions
 from tests.architecture.statements import all_statements
+from tests.line import claim, put, succeed
 from tests.sessions import execute
 from tests.settings import XID_EPOCH
 from tests.streams.logs import declared, made, payloads  # noqa: F401
@@ -40,3 +42,18 @@ def test_a_partition_made_in_a_later_savepoint_is_not_settled():
         log.append(1)
         partitions.make_room(log.id(), 10, 10)
         assert not partitions.attached(log.id())[-1].is_settled
+
+
+def test_ids_and_positions_beyond_32_bits():
+    log = made()
+    before = execute("SELECT nextval('pgbus_task_id'), nextval('pgbus_position')")[0]
+    for name in ("pgbus_task_id", "pgbus_position", f"pgbus_stream_{log.id()}_position"):
+        advance(name, 1 << 40)
+    try:
+        ids = put(2)
+        assert min(ids) > 1 << 40
+        assert succeed(*claim()) == set(ids)
+        assert log.append("far") > 1 << 40
+        assert payloads(log, after=1 << 40) == ["far"]
+    finally:
+        execute("SELECT setval('pgbus_task_id', %s), setval('pgbus_position', %s)", before)
