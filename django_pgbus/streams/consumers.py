@@ -23,6 +23,7 @@ from typing import Any, Final, TypeVar
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
+from django_pgbus.reprs import short_repr
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream, check_stream_name, mention
 from django_pgbus.tasks.compat import InvalidTask, Task
@@ -188,7 +189,9 @@ def _check_together(consumer: Consumer) -> None:
 
 def _checked_group(value: object) -> str:
     if not isinstance(value, str) or not value or len(value) > 100 or not value.isprintable() or "/" in value:
-        raise InvalidHandler(f"group is a name of 1 to 100 printable characters without a slash, not {value!r}.")
+        raise InvalidHandler(
+            f"group is a name of 1 to 100 printable characters without a slash, not {short_repr(value)}."
+        )
     return value
 
 
@@ -199,7 +202,7 @@ def _checked_path(func: Any) -> str:
         )
     name = getattr(func, "__qualname__", "")
     if not inspect.isfunction(func) or not name:
-        raise InvalidHandler(f"consume() takes a function, not {func!r}.")
+        raise InvalidHandler(f"consume() takes a function, not {short_repr(func)}.")
     path = f"{func.__module__}.{name}"
     if "<" in name:
         raise InvalidHandler(f"Workers cannot import {name}: write the handler at the top level of a module.")
@@ -216,7 +219,7 @@ def _checked_batch_size(value: object) -> int | None:
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= LARGEST:
-        raise InvalidHandler(f"batch_size is a whole number from 1 to {LARGEST:,}, not {value!r}.")
+        raise InvalidHandler(f"batch_size is a whole number from 1 to {LARGEST:,}, not {short_repr(value)}.")
     return value
 
 
@@ -232,14 +235,14 @@ def _checked_start(value: object) -> Start:
             return value
         case datetime():
             raise InvalidHandler(f"start={value!r} has no time zone, so it names no moment.")
-    raise InvalidHandler(f'start is "beginning", "end", a position from 1 or a datetime, not {value!r}.')
+    raise InvalidHandler(f'start is "beginning", "end", a position from 1 or a datetime, not {short_repr(value)}.')
 
 
 def _checked_function(name: str, value: Any) -> Any:
     if value is None:
         return None
     if not callable(value) or inspect.iscoroutinefunction(value):
-        raise InvalidHandler(f"{name} is a plain function that takes an entry, not {value!r}.")
+        raise InvalidHandler(f"{name} is a plain function that takes an entry, not {short_repr(value)}.")
     try:
         inspect.signature(value).bind(None)
     except TypeError as error:

@@ -9,23 +9,19 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.streams import sql
-from django_pgbus.streams.leases import Failure, GroupId, Held, Row, columns
+from django_pgbus.streams.leases import Failure, GroupId, Held, Lease, Row, columns
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Alone:
+class Alone(Lease):
     """One entry that this process tries on its own; `attempts` counts the run that it is claimed for."""
 
-    group: GroupId
     id: int
-    token: uuid.UUID
     position: int
     attempts: int
     key: str | None
     row: Row | None  # None: the log does not have it any more
     suspect: bool = False
-    confirmed_at: float = 0.0
-    superseded: bool = False
     backlog: dict[int, int] = field(default_factory=dict)  # ids by position of those that run with it, itself included
 
     @property
@@ -34,9 +30,9 @@ class Alone:
         return [(id, self.token) for id in {self.id, *self.backlog.values()}]
 
     @property
-    def is_lost(self) -> bool:
-        """Return whether another may have it."""
-        return self.superseded
+    def span(self) -> tuple[int, int]:
+        """Return (low, high]: from this entry to the last one of its backlog."""
+        return self.position - 1, max(self.backlog, default=self.position)
 
 
 def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[Alone]:
@@ -118,6 +114,15 @@ def release_backlog(alone: Alone) -> None:
         sql.RELEASE_BACKLOG.count(
             group=alone.group.id, key=alone.key, ids=list(alone.backlog.values()), token=alone.token
         )
+
+
+def release(alone: Alone) -> int:
+    """
+    Let any worker claim what is still held of an entry and its backlog, and return how many entries that is.
+
+    Locks: stream_exceptions (skipping).
+    """
+    return sql.RELEASE_EXCEPTIONS.count(ids=[id for id, _ in alone.holds], token=alone.token)
 
 
 def begin(alone: Alone) -> bool:

@@ -25,6 +25,7 @@ RING: Final = 64  # observations that wait for their proof
 class Fence:
     """What one worker knows about one log; forgotten with the connection it was learnt on."""
 
+    server: str | None = None  # where it is learnt (`sql.SERVER`): no other server accepts a claim with it
     head: int = 0  # the highest that any statement has seen
     settled: int = 0  # proven
     passable: int = 0  # proven, and since then nobody was seen to attach a partition: holes up to here may be passed

@@ -1,5 +1,5 @@
 """
-Running the handler of a group: over a range, or over one entry on its own.
+Run the handler of a group over a range, or over the backlog of a key.
 
 What fails never stops the rest of its range: a batch that fails is tried entry by entry, and an entry that fails becomes
 one on its own. A transactional handler runs in the transaction that ends its range, whose last statement is fenced by
@@ -8,64 +8,44 @@ the lease: who has lost it rolls back all that the handler wrote.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
-from asgiref.sync import async_to_sync
 from django.db import connections, transaction
 from django.db.transaction import TransactionManagementError
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.exceptions import InvalidKey, TaskSuperseded, TaskTimeout
+from django_pgbus.exceptions import InvalidKey, TaskSuperseded
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import keep_hooks_apart
+from django_pgbus.postgres.encoding import first_missing, storable
 from django_pgbus.postgres.keys import stored, why_unusable
-from django_pgbus.postgres.leftovers import as_it_was, guarded
-from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.leftovers import guarded
 from django_pgbus.streams import exceptions, keys, leases
+from django_pgbus.streams.calling import (
+    Surroundings,
+    call,
+    described,
+    entry_of,
+    hook_failed,
+    lost_transaction,
+    scrub_of,
+)
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.leases import Failure, Range, Row
 from django_pgbus.streams.traced import traced
-from django_pgbus.tasks import backoff, payload
-from django_pgbus.tasks.executor import announce
-from django_pgbus.tasks.failures import path_of, readable
-from django_pgbus.tasks.masking import without
-from django_pgbus.tasks.sensitive import secrets_in
+from django_pgbus.tasks import backoff
 
 CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of another one
-STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
 PATIENCE: Final = 2.0  # seconds that a range waits for keys of a lower one; then its entries wait on their own
-LOOK_AT_LEASE: Final = 0.05  # seconds between two looks whether an async run has lost it
-LONGEST_BACKLOG: Final = (
-    500  # entries of one run: the statement that ends it takes time by the square of those that stay
-)
-NOT_ITS_TURN: Final = 0.25  # seconds until an entry asks again whether another of its key runs
-
-
-class Surroundings(Protocol):
-    """What the worker gives to a run."""
-
-    def stopping(self) -> bool:
-        """Return whether to begin nothing more."""
-
-    def wait(self) -> bool:
-        """Wait a moment; return False if the process stops."""
-
-    def limited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
-        """Interrupt the run inside when its time is over or its lease is lost."""
-
-    def awaited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
-        """Count the async run inside as stuck if it goes on for long after its time is over."""
 
 
 class LeaseLost(Exception):
@@ -84,7 +64,7 @@ class Handled:
     unknown: bool = False  # the connection was lost with the commit: look whether the lease is there
 
 
-class _Range:
+class Run:
     """Entries that are held together, and their handler: a range, or the backlog of a key."""
 
     def __init__(
@@ -110,6 +90,7 @@ class _Range:
     # --- what became of it ----------------------------------------------------------------------------
 
     def result(self, **more: Any) -> Handled:
+        """Return the outcome so far."""
         upto = self.high if self.stopped_at is None else self.stopped_at - 1
         failures = [self.failures[position] for position in sorted(self.failures) if position <= upto]
         return Handled(upto=upto, failures=failures, entries=self.handled, **more)
@@ -130,16 +111,20 @@ class _Range:
         self.stopped_at = None
 
     def fail(self, entry: Entry, error: BaseException) -> None:
-        delay = _delay(self.consumer, error, entry)
+        """Record the first failed attempt of an entry."""
+        row = self.rows[entry.position]
+        delay = _delay(self.consumer, error, entry, row)
+        failure = described(self.consumer, row, error)
         key = self.keys.get(entry.position)
         self.failures[entry.position] = Failure(
             position=entry.position,
             attempts=1,
             delay=delay or 0.0,
             key=key,
-            exception=path_of(error),
-            traceback=_scrubbed(self.consumer, entry, readable(error, __name__)),
-            dead=self.rows[entry.position] if delay is None else None,
+            exception=failure.path,
+            traceback=failure.traceback,
+            exc_info=failure.exc_info,
+            dead=row if delay is None else None,
         )
         if key is not None and delay is not None:
             self.failed_keys.add(key)
@@ -171,6 +156,7 @@ class _Range:
         return [entry_of(self.consumer.stream, self.rows[entry.position]) for entry in entries]
 
     def one_by_one(self, entries: Sequence[Entry], *, savepoints: bool = False) -> None:
+        """Call the handler with each entry, until the process stops or the database is lost."""
         away = False  # Without the database each of the others would fail as well: another range begins with them.
         for entry in entries:
             self.check()
@@ -191,7 +177,7 @@ class _Range:
                 raise LeaseLost from error
             except BaseException as error:
                 if self.consumer.transactional and (
-                    not savepoints or is_conflict(error) or _is_lost(error, connections[database()].connection)
+                    not savepoints or is_conflict(error) or lost_transaction(error, connections[database()].connection)
                 ):
                     raise  # Its transaction is spoilt.
                 self.fail(entry, error)
@@ -215,6 +201,7 @@ class _Range:
         return None
 
     def batch(self, entries: Sequence[Entry]) -> None:
+        """Call the handler with one batch."""
         if len(entries) == 1:
             return self.one_by_one(entries)
         if self.stopped_at is not None or self.around.stopping():
@@ -237,11 +224,11 @@ def handle(
     consumer: Consumer, held: Range, around: Surroundings, known_keys: dict[int, str | None] | None = None
 ) -> Handled:
     """Run the handler over a range and return what became of it; `known_keys` are its entries' keys, if it has one."""
-    run = _Range(consumer, held, held.rows, around, known_keys or {})
+    run = Run(consumer, held, held.rows, around, known_keys or {})
     try:
         entries = run.entries()
         if consumer.transactional:
-            return _transactional(run, _free(run, entries))
+            return in_transaction(run, _free(run, entries))
         if consumer.key is None:
             if entries:
                 run.all_at_once(entries)
@@ -252,7 +239,7 @@ def handle(
         return Handled(upto=held.low, lost=True)
 
 
-def _in_order(run: _Range, entries: list[Entry]) -> None:
+def _in_order(run: Run, entries: list[Entry]) -> None:
     """Run what nobody is ahead with, then what waits for a lower range; what waits too long waits on its own."""
     rest = entries
     deadline = time.monotonic() + PATIENCE
@@ -278,7 +265,7 @@ def _in_order(run: _Range, entries: list[Entry]) -> None:
     return None
 
 
-def _stop_before(run: _Range, later: Sequence[Entry]) -> None:
+def _stop_before(run: Run, later: Sequence[Entry]) -> None:
     """
     Leave what was not begun to another worker; what was handled above that is handled again.
 
@@ -288,7 +275,7 @@ def _stop_before(run: _Range, later: Sequence[Entry]) -> None:
     run.stopped_at = min(positions, default=run.stopped_at)
 
 
-def _free(run: _Range, entries: list[Entry]) -> list[Entry]:
+def _free(run: Run, entries: list[Entry]) -> list[Entry]:
     """Return what may be handled in one transaction; what is still waiting for a key after a moment waits on its own."""
     if run.consumer.key is None:
         return entries
@@ -303,7 +290,7 @@ def _free(run: _Range, entries: list[Entry]) -> list[Entry]:
     return [entry for entry in entries if entry.position not in run.failures]
 
 
-def _transactional(run: _Range, entries: list[Entry]) -> Handled:
+def in_transaction(run: Run, entries: list[Entry]) -> Handled:
     """Run and end the range in one transaction, first all at once, then with a savepoint for each entry."""
     before = dict(run.failures)
     alone = run.consumer.batch_size is not None and len(entries) < 2
@@ -322,12 +309,13 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
                     run.stopped_at = entries[0].position
                 elif entries:
                     for batch in _batches(run.consumer, entries):
+                        run.check()
                         call(run.consumer, batch, run.held, run.around)
                     run.handled = len(entries)
                 result = run.result(ended=True)
                 if not run.end(result):
                     raise LeaseLost
-                keep_hooks_apart(connections[database()], partial(announce, f"on_commit() of {run.consumer.path}"))
+                keep_hooks_apart(connections[database()], partial(hook_failed, run.consumer, run.rows.values()))
                 commits = True
             return result
         except TaskSuperseded as error:
@@ -336,9 +324,9 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
             raise
         except BaseException as error:
             if committed.is_set():
-                announce(f"on_commit() of {run.consumer.path}", error)
+                hook_failed(run.consumer, run.rows.values(), error)
                 return result
-            if _is_lost(error, session):
+            if lost_transaction(error, session):
                 connections[database()].close()
                 return Handled(upto=run.low, unknown=True)
             entries = run.anew(entries)
@@ -350,133 +338,10 @@ def _transactional(run: _Range, entries: list[Entry]) -> Handled:
             alone, run.failed_at_commit = True, commits
 
 
-@traced
-def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str | Handled:
-    """
-    Run the handler over one entry on its own, enter what became of it, and return that.
-
-    One of "done", "put off", "dead", "waits" (for another of its key), "lost" and "unknown" (the connection was lost with
-    the commit). One that has only waited takes along those behind it, which are handled as a range is: one by one, a busy
-    key would never catch up.
-    """
-    if alone.row is None:
-        return _give_up(
-            consumer, alone, LookupError("The log does not have this entry any more: retention dropped it.")
-        )
-    if alone.attempts > consumer.attempts:  # Its last run was counted when it began, and not heard of again.
-        return _give_up(consumer, alone, None)
-    if not exceptions.is_its_turn(alone):
-        return "waits" if exceptions.hand_back(alone, NOT_ITS_TURN) else "lost"
-    if alone.suspect:
-        exceptions.release_backlog(alone)
-    rows = exceptions.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
-    if rows and len(rows) == len(
-        alone.backlog
-    ):  # Else retention has dropped some: they lapse, and are tried one by one.
-        handled = _handle_backlog(_Range(consumer, alone, rows, around, dict.fromkeys(alone.backlog, alone.key)))
-        if handled.lost:  # Perhaps only a part of it, to a rewind.
-            exceptions.release_backlog(alone)
-        return handled
-    return _handle_one(consumer, alone, alone.row, around)
-
-
-def _handle_backlog(run: _Range) -> Handled:
-    try:
-        entries = run.entries()
-        if run.consumer.transactional:
-            return _transactional(run, entries)
-        run.all_at_once(entries)
-    except LeaseLost:
-        return Handled(upto=run.low, lost=True)
-    result = run.result(ended=True)
-    try:
-        return result if run.end(result) else Handled(upto=run.low, lost=True)
-    except Exception as error:
-        if not is_connection_loss(error):
-            raise
-    connections[
-        database()
-    ].close()  # It was lost while the handler ran, or with the answer: twice enters nothing twice.
-    run.end(result)
-    return result
-
-
-def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings) -> str:
-    if not exceptions.begin(alone):
-        return "lost"
-    try:
-        entry = entry_of(consumer.stream, row, alone.attempts)
-    except Exception as error:
-        return _failed(consumer, alone, Entry(consumer.stream, alone.position, None, row[1], alone.attempts), error)
-    session, committed = None, threading.Event()
-    try:
-        if not consumer.transactional:
-            call(consumer, [entry], alone, around)
-            return "done" if exceptions.done(alone) else "lost"
-        with transaction.atomic(using=database()):
-            session = connections[database()].connection
-            transaction.on_commit(committed.set, using=database())
-            call(consumer, [entry], alone, around)
-            if not exceptions.done(alone):
-                raise LeaseLost
-            keep_hooks_apart(connections[database()], partial(announce, f"on_commit() of {consumer.path}"))
-        return "done"
-    except (LeaseLost, TaskSuperseded):
-        return "lost"
-    except BaseException as error:
-        if committed.is_set():
-            announce(f"on_commit() of {consumer.path}", error)
-            return "done"
-        if consumer.transactional and _is_lost(error, session):
-            connections[database()].close()
-            return "unknown"
-        return _failed(consumer, alone, entry, error)
-
-
-def _failed(consumer: Consumer, alone: Alone, entry: Entry, error: BaseException) -> str:
-    delay = None
-    if alone.attempts < consumer.attempts:
-        delay = backoff.delay(consumer.backoff, error, entry, alone.attempts, path=consumer.path)
-    text = _scrubbed(consumer, entry, readable(error, __name__))
-    if delay is None:
-        return _bury(consumer, alone, path_of(error), text)
-    if not exceptions.put_off(alone, delay, exception=path_of(error), traceback=text):
-        return "lost"
-    signals.entry_failed.send_robust(
-        sender=None,
-        stream=consumer.stream,
-        group=consumer.group,
-        position=alone.position,
-        exception=path_of(error),
-        delay=delay,
-    )
-    return "put off"
-
-
-def _bury(consumer: Consumer, alone: Alone, exception: str, text: str) -> str:
-    if not exceptions.give_up(alone, exception=exception, traceback=text):
-        return "lost"
-    signals.entry_dead_lettered.send_robust(
-        sender=None, stream=consumer.stream, group=consumer.group, position=alone.position, exception=exception
-    )
-    return "dead"
-
-
-def _give_up(consumer: Consumer, alone: Alone, error: BaseException | None) -> str:
-    if error is None:
-        error = RuntimeError(f"Its process ended in each of {alone.attempts - 1} runs.")
-    return _bury(consumer, alone, path_of(error), readable(error, __name__))
-
-
 def _batches(consumer: Consumer, entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
     """Return batches of the size that the code says now: a range may have been claimed when it was larger."""
     size = consumer.batch_size or 1
     return (entries[start : start + size] for start in range(0, len(entries), size))
-
-
-def _is_lost(error: BaseException, session: Any) -> bool:
-    """Return whether the transaction of a run is lost with its connection; a handler may lose those to other servers too."""
-    return is_connection_loss(error) and (session is None or session.closed or sqlstate(error) == STANDBY)
 
 
 def _check_unspoilt() -> None:
@@ -488,53 +353,7 @@ def _check_unspoilt() -> None:
         )
 
 
-# --- calling ----------------------------------------------------------------------------------------------
-
-
-def call(consumer: Consumer, entries: Sequence[Entry], held: Range | Alone, around: Surroundings) -> None:
-    """Call the handler with a batch or its one entry, as it takes them; raises what it raises."""
-    argument = entries[0] if consumer.batch_size is None else list(entries)
-    returned = None
-    context = copy_context()  # What one call activates, a tenant or a time zone, is not there for the next.
-    with as_it_was(database()):
-        if consumer.is_async:
-            with around.awaited(held, consumer.timeout):
-                context.run(async_to_sync(_within), consumer, argument, held)
-        else:
-            with around.limited(held, consumer.timeout):
-                returned = context.run(consumer.func, argument)
-    if asyncio.iscoroutine(returned):
-        returned.close()
-        raise TypeError("It returned a coroutine that nobody awaits. Is a decorator around an async handler not async?")
-
-
-async def _within(consumer: Consumer, argument: Any, held: Range | Alone) -> None:
-    """Await the handler; it is cancelled when its time is over or its lease is lost."""
-    limit = asyncio.timeout(consumer.timeout)
-
-    async def end_when_lost() -> None:
-        while not held.is_lost:  # noqa: ASYNC110  (another thread sets it, or the clock)
-            await asyncio.sleep(LOOK_AT_LEASE)
-        if not limit.expired():
-            limit.reschedule(0.0)
-
-    watching = asyncio.create_task(end_when_lost())
-    try:
-        async with limit:
-            await consumer.func(argument)
-    except Exception as error:
-        if watching.done():  # Not `is_lost`: a beat may have renewed it since.
-            raise TaskSuperseded("Its lease is lost.") from error
-        if limit.expired() and isinstance(error, TimeoutError):
-            raise TaskTimeout(f"It ran for more than {consumer.timeout:g} seconds.") from error
-        raise
-    finally:
-        watching.cancel()
-
-
-def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:
-    """Return the entry, or raise InvalidPayload."""
-    return Entry(stream, row[0], payload.decode_value(row[2]), row[1], attempt)
+# --- keys and delays --------------------------------------------------------------------------------------
 
 
 def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
@@ -554,7 +373,7 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
                 found[row[0]] = None if value is None else _checked_key(str(value))
             except BaseException as error:  # It may even exit.
                 found[row[0]] = None
-                broken.append((row[0], error))
+                broken.append((row[0], described(consumer, row, error).exc_info))
     for position, reason in broken:
         signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
     return found
@@ -563,18 +382,15 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
 def _checked_key(key: str) -> str:
     if problem := why_unusable(key):
         raise InvalidKey(f"The key of an entry {problem}.")
-    return stored(key)
+    # A key that the database's encoding lacks would fail each claim of its range.
+    return stored(key if first_missing(key) is None else storable(key))
 
 
-def _keys_of(run: _Range, entries: Sequence[Entry]) -> Iterator[str]:
+def _keys_of(run: Run, entries: Sequence[Entry]) -> Iterator[str]:
     return (key for entry in entries if (key := run.keys.get(entry.position)) is not None)
 
 
-def _delay(consumer: Consumer, error: BaseException, entry: Entry) -> float | None:
+def _delay(consumer: Consumer, error: BaseException, entry: Entry, row: Row) -> float | None:
     if consumer.attempts <= 1:
         return None
-    return backoff.delay(consumer.backoff, error, entry, 1, path=consumer.path)
-
-
-def _scrubbed(consumer: Consumer, entry: Entry, text: str) -> str:
-    return without(text, secrets_in(entry.payload, consumer.sensitive)) if consumer.sensitive else text
+    return backoff.delay(consumer.backoff, error, entry, 1, path=consumer.path, scrub=scrub_of(consumer, row))

@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 import time
 import uuid
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Any, Final
 
@@ -41,16 +41,16 @@ class GroupId:
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Range:
-    """A range that this process holds."""
+class Lease:
+    """
+    What this process holds under a token: a range, a single entry, or the backlog of a key.
+
+    All three follow one rule. No handler call begins once the lease `is_lost`, an outcome is written only under the token
+    (`settle`), and a failure is announced only if it was written. Tokens are random, so no other server issues one again.
+    """
 
     group: GroupId
     token: uuid.UUID
-    lease: int
-    low: int
-    high: int
-    rows: Sequence[Row]
-    reclaims: int = 0
     confirmed_at: float = 0.0  # by the monotonic clock, before the last statement that set or renewed it was sent
     lasts: float = float("inf")  # seconds from then
     superseded: bool = False
@@ -59,12 +59,38 @@ class Range:
     @property
     def holds(self) -> list[Held]:
         """Return what a beat renews."""
-        return [(None, self.token)]
+        raise NotImplementedError
+
+    @property
+    def span(self) -> tuple[int, int]:
+        """Return (low, high]: the positions that it covers."""
+        raise NotImplementedError
 
     @property
     def is_lost(self) -> bool:
         """Return whether another may have it: a beat has seen so, or this process was halted for longer than it lasts."""
         return self.superseded or time.monotonic() - self.confirmed_at > self.lasts
+
+
+@dataclass(slots=True, kw_only=True, eq=False)
+class Range(Lease):
+    """A range that this process holds; `rows` leaves out the entries that were routed into queues."""
+
+    lease: int
+    low: int
+    high: int
+    rows: Sequence[Row]
+    reclaims: int = 0
+
+    @property
+    def holds(self) -> list[Held]:
+        """Return what a beat renews."""
+        return [(None, self.token)]
+
+    @property
+    def span(self) -> tuple[int, int]:
+        """Return (low, high]."""
+        return self.low, self.high
 
 
 @dataclass(slots=True)
@@ -96,6 +122,7 @@ class Failure:
     exception: str = ""
     traceback: str = ""
     dead: Row | None = None
+    exc_info: BaseException | None = field(default=None, repr=False, compare=False)  # masked, for the log
 
 
 def claim(
@@ -127,6 +154,7 @@ def claim(
         group=group.id,
         fence=FENCE,
         system=system,
+        server=fence.server,
         low=low,
         upper=group.upper(low, limit),
         settled=fence.passable,
@@ -139,7 +167,7 @@ def claim(
     )
     rows.sort(key=_position)
     (_, _, header), *entries = rows
-    before, high, lease_id, freed, seen, xmin, xid = json.loads(header)
+    before, high, lease_id, freed, seen, xmin, xid, may_be_routed = json.loads(header)
     if xid is not None:
         fence.observe(head, xid)
     fence.prove(xmin)
@@ -148,6 +176,8 @@ def claim(
         return Claim(freed=bool(freed))
     held = None
     if lease_id is not None:
+        if may_be_routed:
+            entries = _unrouted(group, before, high, entries)
         held = Range(group=group, token=token, lease=lease_id, low=before, high=high, rows=entries)
     return Claim(range=held, claimed=high, freed=bool(freed))
 
@@ -188,8 +218,34 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Ran
     if not found:
         return None
     id, low, high, reclaims = found[0]
-    rows = sql.READ_RANGE.of(group.stream).tuples(low=low, high=high, limit=high - low)
+    rows = _unrouted(group, low, high, sql.READ_RANGE.of(group.stream).tuples(low=low, high=high, limit=high - low))
     return Range(group=group, token=token, lease=id, low=low, high=high, rows=rows, reclaims=reclaims)
+
+
+def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]:
+    """Leave out the entries that became jobs while the group had `route_to`."""
+    routed = {position for (position,) in sql.ROUTED_IN_RANGE.tuples(group=group.id, low=low, high=high)}
+    return [row for row in rows if row[0] not in routed]
+
+
+def settle(held: Lease, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
+    """
+    End a lease with `write`, and return whether its outcome is stored. Call it again after a lost connection.
+
+    A repeated write finds no lease if the first one was committed. The first one counts as committed unless the tables
+    show otherwise: a part of the lease is still there, or a dead letter is missing at one of the positions `dead`.
+    """
+    was_sent, held.in_doubt = held.in_doubt, True
+    if write():
+        return True
+    if not was_sent or lost(held.holds) != set(held.holds):
+        return False
+    return not dead or sql.COUNT_DEAD.tuples(group=held.group.id, positions=list(dead)) == [(len(dead),)]
+
+
+def dead_positions(failures: Sequence[Failure]) -> list[int]:
+    """Return the positions of the failures that become dead letters."""
+    return [failure.position for failure in failures if failure.dead is not None]
 
 
 def commit(token: uuid.UUID, failures: Sequence[Failure] = ()) -> bool:
@@ -242,6 +298,12 @@ def renew(held: Collection[Held], lease: float) -> set[Held]:
         sql.RENEW.count(tokens=ranges, lease=f"{lease} seconds")
     if ids:
         sql.RENEW_EXCEPTIONS.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
+    return lost(held)
+
+
+def lost(held: Collection[Held]) -> set[Held]:
+    """Return those that are no longer stored under their tokens."""
+    ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
     return set(held) - set(sql.STILL_HELD.tuples(tokens=tokens, ids=ids))
 
 

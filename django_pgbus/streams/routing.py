@@ -23,6 +23,7 @@ from django_pgbus.postgres.leftovers import guarded
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.streams import exceptions, leases, sql
+from django_pgbus.streams.calling import described
 from django_pgbus.streams.consumers import Consumer, route_queue
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.fence import FENCE, Fence
@@ -38,8 +39,8 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
     """
     Route what is visible beyond the mark, and move the mark as far as is settled.
 
-    Returns the mark, and whether there is more to do at once; None if the cursor is paused or of another epoch. Raises
-    ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
+    Returns the mark, and whether there is more to do at once; None if the cursor is paused or of another epoch, or the
+    server has changed. Raises ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
     """
     if not is_alone():
         raise ConsumeRefused(
@@ -76,7 +77,7 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
     """Do the same in a transaction of the caller's, who answers for what is settled."""
     # Read by an earlier statement than the one that takes this transaction's id: only so may they be a pair.
     head = fence.head
-    cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(group=group.id, fence=FENCE, system=system)
+    cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(group=group.id, fence=FENCE, system=system, server=fence.server)
     if cursor is None:
         return None
     mark = cursor.claimed
@@ -101,7 +102,8 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
         sql.NOTE_ROUTED.count(group=group.id, positions=above)
     is_free = cursor.pending_xid is None or cursor.pending_xid <= xmin
     waits = moved == mark and head > mark
-    if moved > mark or (is_free and waits):
+    # A claim that waits for the cursor learns of the entries routed above the mark from the cursor's new version.
+    if moved > mark or above or (is_free and waits):
         kept = (cursor.pending_head, cursor.pending_xid) if not is_free else (head, xid if waits else None)
         sql.MOVE_MARK.count(
             group=group.id,
@@ -157,7 +159,8 @@ def _queue(consumer: Consumer, row: tuple[int, int, str]) -> str | None:
         queue = consumer.route_to(Entry(consumer.stream, position, payload.decode_value(text), at))
         return None if queue is None else route_queue(queue)
     except BaseException as error:  # It may even exit.
-        signals.route_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=error)
+        masked = described(consumer, row, error).exc_info
+        signals.route_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=masked)
         return FALLBACK
 
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import inspect
+from dataclasses import replace
 
-from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.queues.message import Delivery
-from django_pgbus.streams.consumers import consumers
+from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.lookup import imported
@@ -18,33 +18,51 @@ from django_pgbus.tasks.sensitive import secrets_in
 
 
 class RunnableEntry(Runnable):
-    """The handler of a group; what it returns is not kept."""
+    """
+    The handler of a group; what it returns is not kept.
 
-    def __init__(self, path: str) -> None:
+    One function may handle several groups, each with its own policy. `topic` names the group, as STREAM/GROUP.
+    """
+
+    def __init__(self, path: str, topic: str | None = None) -> None:
         self.func = imported(path, "handler of a stream")
         found = [consumer for consumer in consumers.values() if consumer.path == path]
-        # It may handle ranges of other groups too; what those have declared does not hold for what is routed.
-        consumer = min(found, key=lambda consumer: consumer.route_to is None, default=None)
-        if consumer is None or not callable(self.func):
+        if not found or not callable(self.func):
             raise ImportError(f"{path} consumes no stream. Was @consume(...) taken away?")
+        consumer = next((one for one in found if one.name == topic), None) or _stand_in(found)
         self.is_async = inspect.iscoroutinefunction(self.func)
         self.policy = Policy(
-            max_attempts=consumer.max_attempts or get_settings().MAX_ATTEMPTS,
+            max_attempts=consumer.attempts,
             backoff=consumer.backoff,
             timeout=consumer.timeout,
             sensitive=consumer.sensitive,
+            transactional=consumer.transactional,
         )
+        # A group may have replaced `route_to` by `batch_size` or `transactional` while its jobs were waiting.
+        self._takes_list = consumer.batch_size is not None
+        self._by_topic = {one.name: RunnableEntry(path, one.name) for one in found} if topic is None else {}
+
+    def for_topic(self, topic: str) -> Runnable:
+        """Return the handler with the policy of the group that routed the job."""
+        return self._by_topic.get(topic, self)
 
     def open(self, call: Call, worker: str) -> None:
         """Make the entry."""
         call.subject = entry_in(call.delivery)
-        call.args = (call.subject,)
+        call.args = ([call.subject] if self._takes_list else call.subject,)
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return it without the values of sensitive keys."""
-        if call.subject is None:
+        if call.subject is None or not self.policy.sensitive:
             return text
-        return without(text, secrets_in(call.subject.payload, self.policy.sensitive))
+        stored = entry_in(call.delivery).payload  # The handler may have changed its copy.
+        return without(text, secrets_in(stored, self.policy.sensitive))
+
+
+def _stand_in(found: list[Consumer]) -> Consumer:
+    """Return the declaration for jobs of a group that was renamed or removed; it masks what any of `found` masks."""
+    consumer = min(found, key=lambda one: one.route_to is None)
+    return replace(consumer, sensitive=tuple(dict.fromkeys(key for one in found for key in one.sensitive)))
 
 
 def entry_in(delivery: Delivery) -> Entry:

@@ -21,6 +21,15 @@ SESSION = Statement(
            (SELECT system_identifier::text FROM pg_control_system()) AS system
     """
 )
+# Identifies one uninterrupted run of one server. A pooler keeps its clients through a failover or a crash, after which
+# positions and ids may be issued again. Another server has another start time; crash recovery keeps the start time, but
+# resets the statistics. Every role may call both functions. Statements that act on what a worker remembers repeat this text.
+SERVER = Statement(
+    sql="""
+    SELECT extract(epoch FROM pg_postmaster_start_time()) || '/'
+               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
+    """
+)
 
 # --- looking: reads, takes no transaction id and writes nothing -----------------------------------------
 
@@ -35,6 +44,8 @@ PROBE = Statement(
            -- Before PostgreSQL 17 whoever may not look gets an error, which would stop all groups.
            coalesce(CASE WHEN log.may_look THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
            log.may_look,
+           extract(epoch FROM pg_postmaster_start_time()) || '/'
+               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server,
            pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS xmin,
            groups.paused_at IS NOT NULL AS paused,
            EXISTS (
@@ -92,14 +103,20 @@ IS_REPARTITIONED = LogStatement(
 # that have entries, if the cursor was changed while the claim waited for it. By `low` and `upper` they are pruned before.
 # `low` and `upper` keep the planner to one or two partitions; a cursor that stands elsewhere claims nothing, and the
 # worker looks anew. An entry read is an entry leased: only up to `high` are they returned. The first row is the header.
+# Its last value says whether some entries may have been routed. If the cursor changed after the snapshot was taken, a
+# router may have committed rows that only a later statement can see.
 CLAIM = LogStatement(
     sql="""
     WITH cursor AS MATERIALIZED (
-        SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid
+        SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid, cursors.ctid AS version
         FROM pgbus_stream_cursors AS cursors
         WHERE cursors.group_id = %(group)s::bigint
           AND cursors.fence = %(fence)s::smallint
           AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
+          AND (
+              %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
+                  || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
+          ) IS NOT TRUE
           AND cursors.claimed >= %(low)s::bigint
           AND cursors.claimed < %(upper)s::bigint
         ORDER BY cursors.group_id
@@ -176,7 +193,13 @@ CLAIM = LogStatement(
                (SELECT low FROM leap), (SELECT high FROM leap), (SELECT id FROM leased), (SELECT count(*) FROM freed),
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0),
                pg_snapshot_xmin(pg_current_snapshot())::text::bigint,
-               CASE WHEN EXISTS (SELECT FROM cursor) THEN pg_current_xact_id()::text::bigint END
+               CASE WHEN EXISTS (SELECT FROM cursor) THEN pg_current_xact_id()::text::bigint END,
+               EXISTS (
+                   SELECT FROM pgbus_stream_routed AS routed
+                   WHERE routed.group_id = %(group)s::bigint AND routed.position > %(low)s::bigint
+               ) OR (SELECT version FROM cursor) <> (
+                   SELECT earlier.ctid FROM pgbus_stream_cursors AS earlier WHERE earlier.group_id = %(group)s::bigint
+               )
            )::text AS payload
     UNION ALL
     SELECT visible.position, (extract(epoch FROM visible.appended_at) * 1000000)::bigint, visible.payload::text
@@ -197,6 +220,15 @@ READ_RANGE = LogStatement(
       AND position <= %(high)s::bigint
     ORDER BY position
     LIMIT %(limit)s::int
+    """
+)
+ROUTED_IN_RANGE = Statement(
+    sql="""
+    SELECT position
+    FROM pgbus_stream_routed
+    WHERE group_id = %(group)s::bigint
+      AND position > %(low)s::bigint
+      AND position <= %(high)s::bigint
     """
 )
 # A claim whose answer was lost.
@@ -283,6 +315,15 @@ STILL_HELD = Statement(
     UNION ALL
     SELECT id, token FROM pgbus_stream_exceptions
     WHERE id = ANY (%(ids)s::bigint[]) AND token = ANY (%(tokens)s::uuid[])
+    """
+)
+COUNT_DEAD = Statement(
+    sql="""
+    SELECT count(*)
+    FROM pgbus_stream_exceptions
+    WHERE group_id = %(group)s::bigint
+      AND position = ANY (%(positions)s::bigint[])
+      AND (status = 'dead') IS TRUE -- for no index to serve
     """
 )
 # The end of a range. Whoever finds no lease under its token has lost it, and enters nothing. What is not tried again brings
@@ -686,6 +727,25 @@ RELEASE_BACKLOG = Statement(
     """,
     locks=("stream_exceptions",),
 )
+# After a commit that was not answered. A locked row is being ended by that commit: if it fails, the lease expires.
+RELEASE_EXCEPTIONS = Statement(
+    sql="""
+    WITH mine AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (%(ids)s::bigint[])
+          AND exception.token = %(token)s::uuid
+        ORDER BY exception.id
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'ready',
+        token = NULL,
+        until = NULL
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM mine))
+    """,
+    locks=("stream_exceptions",),
+)
 EXCEPTION_BEGINS = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions
@@ -952,6 +1012,7 @@ COMPUTE_COMMITTED = Statement(
     LIMIT %(limit)s::int
     """
 )
+# It also forgets the routed entries that a group without `route_to` has passed.
 RAISE_COMMITTED = Statement(
     sql="""
     WITH known AS MATERIALIZED (
@@ -962,13 +1023,18 @@ RAISE_COMMITTED = Statement(
             ON computed.group_id = cursors.group_id AND computed.rewinds = cursors.rewinds
         ORDER BY cursors.group_id
         FOR NO KEY UPDATE OF cursors SKIP LOCKED
+    ), passed AS (
+        DELETE FROM pgbus_stream_routed AS routed
+        USING known
+        WHERE routed.group_id = ANY (ARRAY[known.group_id])
+          AND routed.position <= known.committed
     )
     UPDATE pgbus_stream_cursors AS cursors
     SET committed = greatest(cursors.committed, known.committed)
     FROM known
     WHERE cursors.group_id = known.group_id
     """,
-    locks=("stream_cursors",),
+    locks=("stream_cursors", "stream_routed"),
 )
 # Adopts the log as it is now: what was proven or seen of another one is discarded, `claimed` and `committed` stay.
 REPAIR = Statement(
@@ -997,6 +1063,10 @@ LOCK_TO_ROUTE = LogStatement(
     WHERE cursors.group_id = %(group)s::bigint
       AND cursors.fence = %(fence)s::smallint
       AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
+      AND (
+          %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
+              || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
+      ) IS NOT TRUE
       AND NOT EXISTS (
           SELECT FROM pgbus_stream_groups AS groups
           WHERE groups.id = %(group)s::bigint AND groups.paused_at IS NOT NULL
@@ -1075,11 +1145,15 @@ MOVE_MARK = Statement(
     """,
     locks=("stream_cursors",),
 )
+# During a deployment, a worker without `route_to` may hold a range below the mark: it needs the rows to skip those entries.
 FORGET_ROUTED = Statement(
     sql="""
     DELETE FROM pgbus_stream_routed
     WHERE group_id = %(group)s::bigint
-      AND position <= %(mark)s::bigint
+      AND position <= least(
+          %(mark)s::bigint,
+          (SELECT min(lease.low) FROM pgbus_stream_leases AS lease WHERE lease.group_id = %(group)s::bigint)
+      )
     """,
     locks=("stream_routed",),
 )

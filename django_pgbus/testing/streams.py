@@ -20,7 +20,7 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.streams import exceptions, groups, handling, keys, leases, routing
+from django_pgbus.streams import exceptions, groups, handling, keys, leases, retries, routing
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.entry import Entry
@@ -172,7 +172,7 @@ class _Following:
         self._note(handled, len(held.rows))
 
     def _handle_alone(self, alone: Alone) -> None:
-        outcome = handling.handle_alone(self._watched(), alone, AROUND)
+        outcome = retries.handle_alone(self._watched(), alone, AROUND)
         if isinstance(outcome, handling.Handled):
             return self._note(outcome, len(alone.backlog))
         self.handled += outcome == "done"

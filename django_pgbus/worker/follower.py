@@ -22,8 +22,9 @@ from django_pgbus.conf import database
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.streams import exceptions, groups, handling, keys, leases, logs, routing, sql
 from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.fence import check_session
-from django_pgbus.streams.leases import TAKEN_APART_AFTER, Failure, Range
+from django_pgbus.streams.leases import TAKEN_APART_AFTER, Failure, Lease, Range
 from django_pgbus.tasks.watch import Watch
 from django_pgbus.worker.connected import ConnectedLoop
 from django_pgbus.worker.lane import Ended, Job, Lane
@@ -72,6 +73,7 @@ class Follower(ConnectedLoop):
         self._told = told
         self._lost = lost
         self._system = ""
+        self._server: str | None = None
         self._notes: deque[int] = deque()
         self._next_look = 0.0
         self._looked_at = 0.0
@@ -115,7 +117,7 @@ class Follower(ConnectedLoop):
         return sum(lane.busy for lane in self._lanes)
 
     def renew(self) -> None:
-        """Renew what this process holds, and have stopped what it has lost; in the thread of the beat."""
+        """Renew what this process holds, and have stopped what it has lost; from any thread."""
         held = [what for lane in self._lanes for what in lane.held()]
         if not held:
             return
@@ -143,17 +145,30 @@ class Follower(ConnectedLoop):
 
     def connected(self) -> None:
         """Pin the plans, and conclude nothing from before: observations hold on the server they were made on."""
+        server = sql.SERVER.row().server  # First: if it changes during the checks, the next look notices.
         self._system = check_session()
         PIN_PLANS.hold()
         RELAXED.hold()
+        if self._server not in {None, server}:
+            self._forget_server()
+        self._server = server
         for lane in self._lanes:
             lane.fence.forget()
+            lane.fence.server = server
             lane.hungry = True
             lane.rests_until = 0.0
         if self._declare_at < float("inf"):  # It was lost while they were looked for.
             self._declare_at = 0.0
         # One that was killed may have ended ranges, and not written that they are done with.
         self._next_look = self._next_check = self._next_roll = 0.0
+
+    def _forget_server(self) -> None:
+        """Look up the groups again, and stop the handlers whose leases did not reach the new server."""
+        logs.forget()
+        self._declare_at = 0.0
+        for lane in self._lanes:
+            lane.forget_server()
+        self.renew()
 
     def run(self) -> None:
         """Follow until `stop`, then let the threads of the lanes end when they have nothing to do."""
@@ -300,6 +315,9 @@ class Follower(ConnectedLoop):
         self._looked_at = now = time.monotonic()
         self._next_look = now + self._plan.poll * RARER
         rows = groups.probe(list(lanes), self._system)
+        if rows and rows[0].server != self._server:  # A pooler has kept the connection through a failover.
+            self.connected()
+            return True
         for row in rows:
             lane = lanes[row.id]
             if lane.group is not None and lane.group.stream == row.stream_id:
@@ -330,6 +348,8 @@ class Follower(ConnectedLoop):
                 lane.fence.forget()
             return False
         fence = lane.fence
+        if row.head < fence.head:  # The same server went back in time: a snapshot of its machine was restored.
+            fence.forget()
         fence.head = max(fence.head, row.head)
         fence.settled = max(fence.settled, row.settled_head)
         fence.prove(row.xmin, (row.pending_head, row.pending_xid))
@@ -411,11 +431,14 @@ class Follower(ConnectedLoop):
         else:
             self._next_look = 0.0
         if claim.range is not None:
-            claim.range.confirmed_at = sent
-            claim.range.lasts = self._plan.lease
+            self._confirm(claim.range, sent)
             lane.put(Job(claim.range, known))
             self.idle = False
         return moved
+
+    def _confirm(self, what: Lease, sent: float) -> None:
+        """Start the clock of a lease at the time when its claim was sent."""
+        what.confirmed_at, what.lasts = sent, self._plan.lease
 
     def _ask(self, lane: Lane, token: uuid.UUID, done: Range | None, *, is_first: bool = False) -> leases.Claim:
         assert lane.group is not None
@@ -458,8 +481,7 @@ class Follower(ConnectedLoop):
 
     def _put(self, lane: Lane, found: Range, confirmed_at: float) -> None:
         """Hand on a range that was claimed before, or take it apart if it ends every process that has it."""
-        found.confirmed_at = confirmed_at
-        found.lasts = self._plan.lease
+        self._confirm(found, confirmed_at)
         known = handling.keys_of(lane.consumer, found.rows) if lane.consumer.key is not None else {}
         if found.reclaims >= TAKEN_APART_AFTER:
             held = {position: key for position, key in known.items() if key is not None}
@@ -494,7 +516,7 @@ class Follower(ConnectedLoop):
         elif (took := time.monotonic() - sent) > SLOW_SEARCH:
             lane.searches_at = sent + took + min(SEARCH_RESTS * took, LONGEST_SEARCH_REST)
         for alone in found:
-            alone.confirmed_at = sent
+            self._confirm(alone, sent)
             lane.put(Job(alone))
         if anew or found:
             lane.waits_for_keys = not found
@@ -538,16 +560,8 @@ class Follower(ConnectedLoop):
     def _write(self, lane: Lane, ended: Ended) -> None:
         what, handled = ended.job.what, ended.handled
         lane.waits_for_keys = False  # It may have freed a key, or left an entry that is due.
-        if not isinstance(what, Range):
-            lane.drop(what)
-            if what.key is not None:
-                lane.freed_keys.add(what.key)
-            if isinstance(handled, handling.Handled):
-                self._say_handled(lane, handled, ended.seconds)
-            else:
-                self.failed += handled in {"put off", "dead"}
-            self._next_look = 0.0
-            self._next_roll = min(self._next_roll, time.monotonic() + ROLL)
+        if isinstance(what, Alone):
+            self._write_alone(lane, what, handled, ended.seconds)
             return
         if not isinstance(handled, handling.Handled):  # Its thread broke: nothing is known, so it lapses.
             lane.drop(what)
@@ -559,19 +573,40 @@ class Follower(ConnectedLoop):
             if (found := leases.begin_again(what.group, what.token)) is not None:
                 self._put(lane, found, what.confirmed_at)
             return
-        in_doubt, what.in_doubt = what.in_doubt, True
+        stored = not handled.lost
+        dead = leases.dead_positions(handled.failures)
         if handled.ended or handled.lost:
-            self._is_done(lane, what, ended=not handled.lost)
+            self._is_done(lane, what, ended=stored)
         elif handled.upto < what.high:
-            self._is_done(lane, what, ended=leases.hand_back(what.token, handled.upto, handled.failures) or in_doubt)
+            hand_back = partial(leases.hand_back, what.token, handled.upto, handled.failures)
+            stored = leases.settle(what, hand_back, dead=dead)
+            self._is_done(lane, what, ended=stored)
         elif handled.failures or lane.consumer.key is not None:
-            self._is_done(lane, what, ended=leases.commit(what.token, handled.failures) or in_doubt)
+            stored = leases.settle(what, partial(leases.commit, what.token, handled.failures), dead=dead)
+            self._is_done(lane, what, ended=stored)
         else:
-            what.in_doubt = False
-            lane.done.append(what)
+            if what not in lane.done:  # This step is repeated if the connection is lost below.
+                lane.done.append(what)
             while len(lane.done) > 1:
                 self._free(lane)
-        self._say_handled(lane, handled, ended.seconds)
+        self._say_handled(lane, handled if stored else handling.Handled(upto=what.low, lost=True), ended.seconds)
+
+    def _write_alone(self, lane: Lane, what: Alone, handled: handling.Handled | str | None, seconds: float) -> None:
+        """Report the outcome of a single entry or a backlog, which its thread has stored."""
+        if isinstance(handled, handling.Handled):
+            lost, unknown = handled.lost, handled.unknown
+        else:
+            lost, unknown = handled == "lost", handled == "unknown"
+        if lost or unknown:  # Like a range, what is left of it need not wait for its lease to expire.
+            exceptions.release(what)
+        self._is_done(lane, what, ended=not lost)
+        if what.key is not None:
+            lane.freed_keys.add(what.key)
+        if isinstance(handled, handling.Handled):
+            self._say_handled(lane, handled, seconds)
+        else:
+            self.failed += handled in {"put off", "dead"}
+        self._next_look = 0.0
 
     def _say_handled(self, lane: Lane, handled: handling.Handled, seconds: float) -> None:
         self._say_failures(lane, handled.failures)
@@ -587,12 +622,11 @@ class Follower(ConnectedLoop):
     def _say_failures(self, lane: Lane, failures: Sequence[Failure]) -> None:
         named = {"sender": type(self), "stream": lane.consumer.stream, "group": lane.consumer.group}
         for failure in failures:
+            error = {"exception": failure.exception, "traceback": failure.traceback, "exc_info": failure.exc_info}
             if failure.dead is not None:
-                signals.entry_dead_lettered.send_robust(position=failure.position, exception=failure.exception, **named)
+                signals.entry_dead_lettered.send_robust(position=failure.position, **error, **named)
             elif failure.attempts:
-                signals.entry_failed.send_robust(
-                    position=failure.position, exception=failure.exception, delay=failure.delay, **named
-                )
+                signals.entry_failed.send_robust(position=failure.position, delay=failure.delay, **error, **named)
         self.failed += sum(failure.attempts for failure in failures)
         if failures:
             lane.due_at = 0.0
@@ -601,21 +635,21 @@ class Follower(ConnectedLoop):
         """End ranges that are handled, without a claim to do it with."""
         while lane.done:
             what = lane.done[0]
-            in_doubt, what.in_doubt = what.in_doubt, True
-            ended = leases.commit(what.token)
+            ended = leases.settle(what, partial(leases.commit, what.token))
             lane.done.popleft()
-            self._is_done(lane, what, ended=ended or in_doubt)
+            self._is_done(lane, what, ended=ended)
         return False
 
-    def _is_done(self, lane: Lane, what: Range, *, ended: bool) -> None:
+    def _is_done(self, lane: Lane, what: Range | Alone, *, ended: bool) -> None:
         lane.drop(what)
         if not ended:
             signals.range_lost.send_robust(sender=type(self), **self._named(lane, what))
         self._next_roll = min(self._next_roll, time.monotonic() + ROLL)
 
     @staticmethod
-    def _named(lane: Lane, what: Range) -> dict[str, Any]:
-        return {"stream": lane.consumer.stream, "group": lane.consumer.group, "low": what.low, "high": what.high}
+    def _named(lane: Lane, what: Lease) -> dict[str, Any]:
+        low, high = what.span
+        return {"stream": lane.consumer.stream, "group": lane.consumer.group, "low": low, "high": high}
 
     def _roll_forward(self) -> None:
         """Write how far the groups are done, now and then while something is."""

@@ -15,8 +15,7 @@ from typing import Final
 from django.core.cache import caches
 from django.db import connections
 
-from django_pgbus import signals
-from django_pgbus.streams import exceptions, handling
+from django_pgbus.streams import exceptions, handling, retries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.fence import Fence
@@ -24,7 +23,7 @@ from django_pgbus.streams.handling import Handled
 from django_pgbus.streams.leases import GroupId, Range
 from django_pgbus.tasks.executor import announce
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.hygiene import tidy
+from django_pgbus.worker.hygiene import adopt_thread, tidy, tidy_after_call
 
 AHEAD: Final = 1  # ranges claimed while another is handled
 LOOK_AGAIN: Final = 0.01  # seconds between looks at keys that a lower range holds
@@ -120,6 +119,14 @@ class Lane:
         with self._lock:
             self._held.discard(what)
 
+    def forget_server(self) -> None:
+        """Forget the ids and positions learnt from a server: its successor may have issued them for something else."""
+        self.group = None
+        self.claimed = self.searched_to = 0
+        self.due_at = self.searches_at = 0.0
+        self.blocked_since = None
+        self.lapsed = self.at_hole = self.waits_for_keys = False
+
     def stop(self) -> None:
         """Begin nothing more, and leave what has not begun."""
         self._stopping.set()
@@ -147,13 +154,22 @@ class Lane:
         try:
             yield
         finally:
-            self._watch.disarm()
+            try:
+                self._watch.disarm()
+            finally:
+                tidy_after_call()
 
-    def awaited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
+    @contextlib.contextmanager
+    def awaited(self, held: Range | Alone, timeout: float | None) -> Iterator[None]:
         """Let the process end if the async run inside goes on past its hard limit."""
-        return self._watch.awaiting(held, timeout, self._armed)
+        try:
+            with self._watch.awaiting(held, timeout, self._armed):
+                yield
+        finally:
+            tidy_after_call()
 
     def _work(self) -> None:
+        adopt_thread()
         with contextlib.suppress(Exception):
             caches.all()  # Each call has a copy of this context: made there, each would connect anew.
         while (job := self._next()) is not None:
@@ -188,20 +204,7 @@ class Lane:
             if self.stopping():
                 return Handled(upto=what.low)
             return handling.handle(self.consumer, what, self, job.keys)
-        if self.stopping() and not what.superseded:
+        if self.stopping() and not what.is_lost:
             exceptions.hand_back(what)
-        elif not what.superseded:
-            outcome = handling.handle_alone(self.consumer, what, self)
-            self._say(what, outcome)
-            return outcome
-        return None
-
-    def _say(self, alone: Alone, outcome: Handled | str) -> None:
-        if outcome.lost if isinstance(outcome, Handled) else outcome == "lost":
-            signals.range_lost.send_robust(
-                sender=type(self),
-                stream=self.consumer.stream,
-                group=self.consumer.group,
-                low=alone.position - 1,
-                high=alone.position,
-            )
+            return None
+        return retries.handle_alone(self.consumer, what, self)

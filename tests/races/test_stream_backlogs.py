@@ -11,7 +11,7 @@ from django.contrib.auth.models import Group
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import exceptions, groups, handling, leases, sql
+from django_pgbus.streams import exceptions, groups, leases, retries, sql
 from django_pgbus.streams.exceptions import Alone
 from tests.architecture.plans import explained
 from tests.races.guards import fails_if, without
@@ -41,7 +41,7 @@ def claimed(worker: Worker) -> list[Alone]:
 
 
 def handled(worker: Worker, alone: Alone, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
-    return handling.handle_alone(replace(worker.consumer, func=func, **options), alone, around or Around())
+    return retries.handle_alone(replace(worker.consumer, func=func, **options), alone, around or Around())
 
 
 def lapse() -> None:

@@ -11,7 +11,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import exceptions, groups, handling, keys, leases, sql
+from django_pgbus.streams import exceptions, groups, handling, keys, leases, retries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.handling import Handled
 from django_pgbus.streams.leases import Range
@@ -119,7 +119,7 @@ class Worker:
         """Handle what is due on its own, and return what that was."""
         found = exceptions.claim(self.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
         for one in found:
-            handling.handle_alone(self.consumer, one, Around())
+            retries.handle_alone(self.consumer, one, Around())
         return [one.position for one in found]
 
 
@@ -263,7 +263,7 @@ def test_an_entry_that_runs_holds_back_later_ones_of_its_key():
     execute("UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 s' WHERE until IS NOT NULL")
     broken.clear()
     assert other.alone() == [1]
-    assert handling.handle_alone(one.consumer, running[0], Around()) == "lost"
+    assert retries.handle_alone(one.consumer, running[0], Around()) == "lost"
     assert waiting() == {2: ("ready", "a", 0)}
 
 
@@ -283,7 +283,7 @@ def test_the_next_of_a_key_is_its_first_that_is_open_if_that_is_due():
     broken.clear()
     (running,) = next_of(one, "a", "b")
     assert next_of(other, "a") == []
-    handling.handle_alone(one.consumer, running, Around())
+    retries.handle_alone(one.consumer, running, Around())
     execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp() + interval '1 h'")
     assert next_of(other, "a") == []
     execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp()")

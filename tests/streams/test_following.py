@@ -521,7 +521,7 @@ def test_values_of_sensitive_keys_are_in_no_traceback():
     assert json.loads(letter.payload)["card"] == "4111-1111", "the copy is whole: it is to be redriven"
 
 
-def test_a_decorator_that_is_not_async_around_an_async_handler_is_a_failure_that_says_so():
+def test_an_async_handler_under_a_plain_decorator_is_awaited():
     a_stream(entries=1)
 
     def logged(function):
@@ -533,12 +533,13 @@ def test_a_decorator_that_is_not_async_around_an_async_handler_is_a_failure_that
 
     @logged
     @top
-    async def handler(entry): ...
+    async def handler(entry):
+        ran.append(entry.position)
 
+    ran = []
     a_group(top(handler), max_attempts=1)
     follow()
-    ((letter,),) = [failed()]
-    assert "a decorator around an async handler not async" in letter.traceback
+    assert (ran, list(failed())) == ([1], [])
 
 
 # --- what a handler leaves behind -----------------------------------------------------------------------

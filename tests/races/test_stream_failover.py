@@ -1,0 +1,123 @@
+"""A pooler keeps the connection through a failover: the follower forgets what it has learnt from the old server."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from django_pgbus.streams import exceptions, leases, routing, sql
+from django_pgbus.streams.leases import Failure
+from tests.line import COMMITTED
+from tests.races.guards import fails_if, without
+from tests.races.test_stream_backlogs import a_backlog, claimed
+from tests.races.test_stream_keys import _only_these, seen, takes  # noqa: F401
+from tests.sessions import execute, sessions
+from tests.streams.following import Claimer, a_group, a_stream
+from tests.streams.producing import append, cursor, followed
+
+pytestmark = [COMMITTED, pytest.mark.races]
+
+STARTED = "extract(epoch FROM pg_postmaster_start_time())"
+ANY_SERVER = ("%(server)s::text <>", "NULL::text <>")
+
+
+def fail_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the statements see another start time from now on."""
+    for name, statement in list(vars(sql).items()):
+        if name.isupper() and STARTED in statement.sql:
+            monkeypatch.setattr(sql, name, replace(statement, sql=statement.sql.replace(STARTED, f"({STARTED} + 1)")))
+
+
+def on_the_old_server() -> Claimer:
+    """Return a claimer that has proven, on another server, that the positions up to 100 are settled."""
+    claimer = Claimer()
+    claimer.fence.server = "1/1"
+    claimer.fence.head = claimer.fence.settled = claimer.fence.passable = 100
+    return claimer
+
+
+@fails_if(without("streams.CLAIM", ANY_SERVER))
+def test_a_claim_with_the_proof_of_another_server_moves_nothing():
+    a_stream(entries=2)
+    a_group()
+    assert on_the_old_server().claim().elsewhere
+    assert cursor()[:3] == (0, 0, 0)
+
+
+@fails_if(without("streams.LOCK_TO_ROUTE", ANY_SERVER))
+def test_a_router_with_the_proof_of_another_server_moves_nothing():
+    a_stream(entries=2)
+    consumer = a_group(route_to="mail")
+    router = on_the_old_server()
+    routing.route(consumer, router.group, router.fence, 0, system=router.system)
+    assert cursor()[:3] == (0, 0, 0)
+
+
+@pytest.mark.parametrize("looks_first", [True, False])
+def test_a_follower_waits_for_a_position_that_only_the_old_server_had_settled(looks_first, monkeypatch):
+    stream = a_stream()
+    with followed(a_group(takes)) as worker, sessions() as late:
+        worker.steps()
+        fence = worker.lane.fence
+        fence.head = fence.settled = fence.passable = 2
+        fail_over(monkeypatch)
+        late.open()
+        late.do(append, stream)
+        append(stream)
+        if not looks_first:
+            worker.lane.hungry = True
+            worker.session.do(worker.follower.step)
+        worker.steps(3)
+        late.commit()
+        worker.until_handled(2)
+    assert seen == [1, 2]
+
+
+def test_a_follower_leaves_the_group_that_has_its_old_id(monkeypatch):
+    stream = a_stream()
+    with followed(a_group(takes)) as worker:
+        worker.steps()
+        fail_over(monkeypatch)
+        execute("UPDATE pgbus_stream_groups SET name = 'other'")
+        append(stream)
+        worker.until_handled(1)
+    assert (seen, cursor()[0], cursor(group="other")[0]) == ([1], 1, 0)
+
+
+def test_a_follower_forgets_its_proof_when_the_log_goes_back():
+    stream = a_stream()
+    with followed(a_group(takes)) as worker:
+        worker.steps()
+        fence = worker.lane.fence
+        fence.head = fence.settled = fence.passable = 100
+        append(stream)
+        worker.until_handled(1)
+    assert cursor()[0] == 1
+
+
+def test_a_range_neither_renews_nor_ends_another_with_its_id():
+    a_stream(entries=2)
+    a_group()
+    claimer = Claimer()
+    claimer.look()
+    old = claimer.claim().range
+    execute("UPDATE pgbus_stream_leases SET token = gen_random_uuid()")
+    before = execute("SELECT * FROM pgbus_stream_leases")
+    assert leases.renew(old.holds, 3600.0) == set(old.holds)
+    assert not leases.commit(old.token, [Failure(position=1, attempts=1, delay=0.0)])
+    assert not leases.hand_back(old.token, 1)
+    assert execute("SELECT * FROM pgbus_stream_leases") == before
+
+
+def test_an_entry_neither_renews_nor_ends_another_with_its_id():
+    one, _ = a_backlog()
+    (old,) = claimed(one)
+    exceptions.gather_backlog(old, 10)
+    execute("UPDATE pgbus_stream_exceptions SET token = gen_random_uuid()")
+    before = execute("SELECT * FROM pgbus_stream_exceptions ORDER BY id")
+    assert leases.renew(old.holds, 3600.0) == set(old.holds)
+    assert not any([exceptions.begin(old), exceptions.done(old), exceptions.hand_back(old), exceptions.release(old)])
+    assert not exceptions.end_backlog(old, 6, [])
+    assert not exceptions.give_up(old, exception="", traceback="")
+    assert execute("SELECT * FROM pgbus_stream_exceptions ORDER BY id") == before
