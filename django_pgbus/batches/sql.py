@@ -46,6 +46,22 @@ COUNT = Statement(
     """
 )
 
+# Takes back the member that kept a batch open for its on_commit hooks (tasks/batch_hooks.py), unless it is already due.
+DELETE_PLACEHOLDER = Statement(
+    sql="""
+    WITH deleted AS (
+        DELETE FROM pgbus_delayed AS delayed
+        WHERE delayed.id = %(id)s::bigint
+          AND delayed.batch_id = %(batch)s::bigint
+        RETURNING delayed.batch_id
+    )
+    INSERT INTO pgbus_batch_counts (batch_id, added, succeeded, failed)
+    SELECT deleted.batch_id, -1, 0, 0
+    FROM deleted
+    """,
+    locks=("delayed",),
+)
+
 # One snapshot: what a transaction has added or settled is counted in it, or not at all.
 STANDING = Statement(
     sql="""

@@ -131,9 +131,17 @@ class PgbusBackend(BaseTaskBackend):
     def _store(
         self, task: AnyTask, path: str, arguments: Sequence[Payload], block: Block | None
     ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
-        batch = None if block is None else block.id
         if block is not None and block.refused is not None:
             return [results.dropped(task, given, self.alias, block.refused) for given in arguments]
+        if block is not None and block.in_hook:
+            with block.reopened():
+                return self._insert(task, path, arguments, block)
+        return self._insert(task, path, arguments, block)
+
+    def _insert(
+        self, task: AnyTask, path: str, arguments: Sequence[Payload], block: Block | None
+    ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
+        batch = None if block is None else block.id
         if not declares_any(task) and not (block is not None and block.keeps and not block.ended):
             work = self._work(task, path, "", batch=batch)
             enqueued = lifecycle.enqueue_many(work, [one.text for one in arguments])

@@ -30,9 +30,9 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import batch_ends, lifecycle, outcomes, refusals, results
+from django_pgbus.tasks import batch_ends, batch_hooks, lifecycle, outcomes, refusals, results
 from django_pgbus.tasks.batch_ends import EVENTS, Callback, NewBatch
-from django_pgbus.tasks.blocks import Block, Kept, current
+from django_pgbus.tasks.blocks import Block, Kept, current, open_block
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import encode_value
@@ -77,8 +77,9 @@ class Batch:
     """
     Many tasks, one end.
 
-    What is enqueued inside `with Batch(...):` is a member, in bulk too. Callbacks are tasks of their own with one argument,
-    a dict of `id`, `description`, `properties`, `total`, `succeeded` and `failed`: `on_finish` is enqueued when the last
+    What is enqueued inside `with Batch(...):` is a member, in bulk and from `on_commit` hooks too.
+    Callbacks are tasks of their own with one argument, a
+    dict of `id`, `description`, `properties`, `total`, `succeeded` and `failed`: `on_finish` is enqueued when the last
     member has ended, `on_success` if none failed, `on_failure` if any did, each once. Without members it ends at once.
 
     `key` holds a uniqueness key from here until the batch is finished; where another holds it, `on_conflict` decides:
@@ -130,6 +131,7 @@ class Batch:
         self._opened_in: Any = None  # the outermost block of the transaction in which it was opened
         self._in_doubt = False  # whether the caller of the block was told how it ended
         self._block: Block | None = None
+        self._earlier_hooks: dict[str, int] = {}  # by alias: how many on_commit hooks predate the block
         self._lock = threading.Lock()
 
     def __repr__(self) -> str:
@@ -164,6 +166,7 @@ class Batch:
 
     def __enter__(self) -> Batch:
         block = self._begin(keeps=False)
+        self._earlier_hooks = batch_hooks.hook_counts()
         try:
             block.atomic = transaction.atomic(using=database())
             block.atomic.__enter__()
@@ -191,8 +194,9 @@ class Batch:
         with self._lock:
             if self._block is not None:
                 raise BatchError("This batch is open already.")
-            if (outer := current.get()) is not None and not outer.ended:
+            if (outer := open_block()) is not None and not outer.in_hook:
                 raise BatchError("A batch is open already: its block has to end before another one begins.")
+            block.outer = outer
             self._block = block
         self.refused = None
         return block
@@ -254,6 +258,8 @@ class Batch:
                     "Nothing of the batch is stored: an error of the database was caught in its block, or its connection "
                     "was closed. Put `with atomic():` around what may fail."
                 )
+            if remains:
+                batch_hooks.adopt_hooks(block, self._earlier_hooks, self._callback_queue())
             if block.id is not None and remains:
                 lifecycle.let_in_after_commit((), (), [block.id])  # One without members has ended.
         except BaseException as raised:
@@ -263,8 +269,15 @@ class Batch:
         if late is not None:
             raise late
 
+    def _callback_queue(self) -> str | None:
+        """Return the queue of one of the callbacks, which a worker can be expected to serve."""
+        return next((callback.queue for callback in self._new.callbacks.values()), None) if self._new else None
+
     async def __aenter__(self) -> Batch:
+        # Under async_to_sync() the calling thread may be inside a transaction, which defers the block's hooks.
+        earlier_hooks = await sync_to_async(batch_hooks.hook_counts, thread_sensitive=True)()
         current.set(self._begin(keeps=True))
+        self._earlier_hooks = earlier_hooks
         return self
 
     async def __aexit__(
@@ -276,14 +289,15 @@ class Batch:
         self._block = None
         if error is None:
             try:
-                await sync_to_async(self._store, thread_sensitive=True)(kept)
+                await sync_to_async(self._store, thread_sensitive=True)(kept, self._earlier_hooks)
             except BaseException:
                 self._in_doubt = True
                 raise
 
-    def _store(self, kept: Sequence[Kept]) -> None:
+    def _store(self, kept: Sequence[Kept], earlier_hooks: dict[str, int]) -> None:
         """Store what an asynchronous block has kept, all of it or nothing."""
         with self:
+            self._earlier_hooks = earlier_hooks
             if self.refused is not None:
                 for one in kept:
                     results.drop(one.result, self.refused)
@@ -327,6 +341,8 @@ class Batch:
                 f"A member of a batch is a task, as in batch.add(import_order, 42), not {short_repr(task)}."
             )
         block = self._block
+        if block is None and (here := open_block()) is not None and here.batch is self:
+            block = here  # in one of its on_commit hooks
         if block is None:
             again = ""
             if self.id is not None:
@@ -354,8 +370,7 @@ class Batch:
 
 def current_batch() -> Batch | None:
     """Return the batch whose block this is, else the one that the running task is a member of, else None."""
-    block = current.get()
-    if block is not None and not block.ended:
+    if (block := open_block()) is not None:
         return block.batch
     id = running.get()
     return None if id is None else Batch.get(id)

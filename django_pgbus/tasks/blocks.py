@@ -7,17 +7,18 @@ It ends once. What goes on in its context after that, an asyncio task that nobod
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from django.db import connections
+from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
 from django_pgbus.conf import database
-from django_pgbus.exceptions import BatchError, JobNotUnique
-from django_pgbus.tasks import outcomes, results
+from django_pgbus.exceptions import BatchError, BatchFinished, JobNotUnique
+from django_pgbus.tasks import batch_ends, outcomes, results
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.payload import Payload
 from django_pgbus.tasks.sql import GIVE_IDS
@@ -52,10 +53,30 @@ class Block:
         self.keeps = keeps
         self.refused: JobNotUnique | None = None
         self.ended = False
+        self.in_hook = False  # see for_hook()
+        self.outer: Block | None = None  # the block of the hook that this one was opened in
         self.atomic: Any = None
         self._connection = None if keeps else connections[database()]
         self._kept: list[Kept] = []
         self._lock = threading.Lock()
+
+    def for_hook(self) -> Block:
+        """Return the block in which one `on_commit` hook of this block runs. It has no transaction of its own."""
+        block = Block(self.batch, key=self.key, keeps=False)
+        block.id, block.refused, block.in_hook = self.id, self.refused, True
+        return block
+
+    @contextmanager
+    def reopened(self) -> Iterator[None]:
+        """Open a transaction in which a hook adds members; raises BatchFinished if it is too late for that."""
+        assert self.id is not None
+        with transaction.atomic(using=database()):
+            if not batch_ends.open_again(self.id):
+                raise BatchFinished(
+                    f"An on_commit hook cannot add jobs to batch {self.id}: the batch has ended or was rolled back. "
+                    "Enqueue them directly in the batch's block."
+                )
+            yield
 
     def end(self) -> list[Kept]:
         """Let nothing join any more, and return what was kept."""
@@ -66,7 +87,7 @@ class Block:
 
     def check_connection(self) -> None:
         """Raise BatchError on another connection than that of the block's transaction: another thread's, say."""
-        if not self.keeps and connections[database()] is not self._connection:
+        if not (self.keeps or self.in_hook) and connections[database()] is not self._connection:
             raise BatchError(
                 "This is another connection than that of the batch's block, in another thread perhaps: what is done here "
                 "would not be part of the batch's transaction."
@@ -124,10 +145,17 @@ class Block:
         return [one.result for one in made]
 
 
+def open_block() -> Block | None:
+    """Return the block that is open in this context, if any."""
+    block = current.get()
+    while block is not None and block.ended:
+        block = block.outer
+    return block
+
+
 def joined() -> Block | None:
     """Return the block that an enqueue joins here, if any; raises BatchError on another connection than the block's."""
-    block = current.get()
-    if block is None or block.ended:
-        return None
-    block.check_connection()
+    block = open_block()
+    if block is not None:
+        block.check_connection()
     return block

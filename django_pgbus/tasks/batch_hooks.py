@@ -1,0 +1,152 @@
+"""
+Make the jobs that `transaction.on_commit` hooks of a batch's block enqueue members of that batch.
+
+The hooks run after the batch is committed, when a worker could already finish it. A block that registered hooks
+therefore also stores a placeholder: a delayed member that is deleted after the last hook. If the hooks do not all run,
+members may be missing. The placeholder then runs and fails, so the batch ends with `on_failure`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import MISSING, fields
+from datetime import timedelta
+from typing import Any, Final
+
+from django.db import connections
+
+from django_pgbus.batches import sql
+from django_pgbus.exceptions import BatchError
+from django_pgbus.postgres import retrying
+from django_pgbus.queues import wake
+from django_pgbus.tasks import lifecycle, outcomes
+from django_pgbus.tasks.blocks import Block, current
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME, AnyTask
+from django_pgbus.tasks.payload import encode
+from django_pgbus.tasks.task import PgbusTask, unchecked
+
+HOOKS_TIMEOUT: Final = timedelta(minutes=10)  # from the end of the block to the end of its last hook
+
+Hook = Callable[[], Any]
+
+
+def hook_counts() -> dict[str, int]:
+    """Return how many hooks are registered on each open connection of this thread."""
+    return {one.alias: len(one.run_on_commit) for one in connections.all(initialized_only=True)}
+
+
+def adopt_hooks(block: Block, earlier: Mapping[str, int], queue: str | None) -> None:
+    """
+    Let the hooks registered since `earlier` (from hook_counts()) enqueue into the block's batch.
+
+    Call this at the end of the block, inside its transaction. `queue` is for the placeholder.
+    """
+    found = [
+        (connection, index)
+        for connection in connections.all(initialized_only=True)
+        for index, (_, hook, _) in enumerate(connection.run_on_commit)
+        if index >= earlier.get(connection.alias, 0) and not _is_internal(hook)
+    ]
+    if not found:
+        return
+    pending = _PendingHooks(block, queue, count=sum(_runs_hooks(connection) for connection, _ in found))
+    for connection, index in found:
+        savepoints, hook, robust = connection.run_on_commit[index]
+        wrapped = pending.wrap(hook, robust=robust, counted=_runs_hooks(connection))
+        connection.run_on_commit[index] = (savepoints, wrapped, robust)
+
+
+class _PendingHooks:
+    """The hooks of one block that have not run yet, and the placeholder that waits for them."""
+
+    def __init__(self, block: Block, queue: str | None, *, count: int) -> None:
+        self._block = block
+        self._count = count
+        self._placeholder = _store_placeholder(block, queue) if count and block.id is not None else None
+
+    def wrap(self, hook: Hook, *, robust: bool, counted: bool) -> Hook:
+        def run_in_batch() -> None:
+            block = self._block.for_hook()
+            token = current.set(block)
+            aborts = not robust
+            try:
+                hook()
+                aborts = False
+            finally:
+                block.end()
+                current.reset(token)
+                if counted:
+                    self._hook_ended(aborts=aborts)
+
+        return run_in_batch
+
+    def _hook_ended(self, *, aborts: bool) -> None:
+        """Delete the placeholder after the last hook. Run it now if a hook raised, since Django skips the rest."""
+        self._count -= 1
+        placeholder, batch = self._placeholder, self._block.id
+        if placeholder is None or batch is None or (self._count and not aborts):
+            return
+        self._placeholder = None
+
+        def settle() -> None:
+            if aborts:
+                lifecycle.run_now([placeholder])
+            else:
+                retrying(lambda: sql.DELETE_PLACEHOLDER.count(id=placeholder, batch=batch))
+                lifecycle.let_in_after_commit((), (), [batch])
+
+        # This logs a database error instead of raising it, which would cancel the application's later hooks.
+        wake.once_committed(settle)
+
+
+def _store_placeholder(block: Block, queue: str | None) -> int:
+    work = outcomes.NewWork(
+        task=hooks_not_completed.module_path,
+        payload=encode([block.id], {}),
+        queue=queue or DEFAULT_TASK_QUEUE_NAME,
+        priority=0,
+        backend=DEFAULT_TASK_BACKEND_ALIAS,
+        due=HOOKS_TIMEOUT,
+        batch=block.id,
+    )
+    return lifecycle.enqueue(work).id
+
+
+def _unvalidated_task(func: Callable[..., Any]) -> AnyTask:
+    """Declare a task whatever queues and backends the project's TASKS setting allows."""
+    defaults = {field.name: field.default for field in fields(PgbusTask) if field.default is not MISSING}
+    return unchecked(
+        PgbusTask,
+        **defaults
+        | {
+            "func": func,
+            "priority": 0,
+            "backend": DEFAULT_TASK_BACKEND_ALIAS,
+            "queue_name": DEFAULT_TASK_QUEUE_NAME,
+            "run_after": None,
+            "takes_context": False,
+            "max_attempts": 1,
+        },
+    )
+
+
+@_unvalidated_task
+def hooks_not_completed(batch_id: int) -> None:
+    """Fail, because the hooks of a batch did not all run."""
+    raise BatchError(
+        f"The on_commit hooks of batch {batch_id} did not all run: a hook raised, their process exited, or they took "
+        f"more than {HOOKS_TIMEOUT.total_seconds():.0f} seconds. Jobs that the hooks were to enqueue may be missing."
+    )
+
+
+def _is_internal(hook: Hook) -> bool:
+    """Return whether pgbus registered a hook for itself, as opposed to `partial(enqueue_many, ...)` and the like."""
+    function = getattr(hook, "func", hook)
+    is_ours = str(getattr(function, "__module__", "")).startswith("django_pgbus.")
+    return is_ours and getattr(function, "__name__", "") not in {"add", "enqueue", "enqueue_many"}
+
+
+def _runs_hooks(connection: Any) -> bool:
+    """Return False inside a TestCase and with autocommit off, where a placeholder would wait in vain."""
+    in_test_case = any(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
+    return bool(connection.commit_on_exit) and not in_test_case
