@@ -23,7 +23,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpR
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin import job_words, words
+from django_pgbus.admin import contents, job_words, words
 from django_pgbus.admin.base import within_bounds
 from django_pgbus.admin.bounds import REACH, TookTooLongError, bounded
 from django_pgbus.admin.decisions import LISTED, SEEN, DecidingAdmin, Decision
@@ -37,9 +37,10 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
+from django_pgbus.observability import key_names
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import LIMIT, pauses
-from django_pgbus.tasks import stats
+from django_pgbus.tasks import secret_keys, stats
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.stats import AtKey, Job, Look
 from django_pgbus.worker import waiting
@@ -179,7 +180,7 @@ class AllJobsAdmin(WorkAdmin):
     def _at_key(self, request: HttpRequest, search: str) -> AtKey:
         """Return who has to do with a key, as far as this person may see it."""
         user: Any = request.user
-        found = stats.at_key(search, PER_PAGE)
+        found = stats.at_key(secret_keys.resolve(search), PER_PAGE)
         unique = user.has_perm("pgbus.view_uniquenesskey")
         return AtKey(
             parked=found.parked if self.link(request, BlockedExecution) else (),
@@ -209,7 +210,7 @@ class AllJobsAdmin(WorkAdmin):
 
     def _rows(self, request: HttpRequest, found: Found) -> Iterator[dict[str, Any]]:
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
-        jobs = stats.jobs(found.ids, visible)
+        jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
         now = waiting.situation()
         paths = {(job.task, job_words.of_event(job)) for job in jobs}
         codes = {(path, of_event): job_words.code_at(path, of_event=of_event) for path, of_event in paths}
@@ -228,7 +229,9 @@ class AllJobsAdmin(WorkAdmin):
                 "standing": stands,
                 "why": job_words.why(job, stands, code),
                 "key": job_words.key(job),
-                "key_url": self.link(request, Semaphore, q=job.key) if job.key else "",
+                "key_url": self.link(request, Semaphore, q=contents.key_reference(job.key, job.constraints))
+                if job.key
+                else "",
                 "holds": _holds(job, found.key),
                 "error": job_words.error(job),
                 "attempts": words.number(job.attempts),

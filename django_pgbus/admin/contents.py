@@ -22,12 +22,13 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.words import age, number, showable
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.tasks import constraints
+from django_pgbus.tasks import constraints, secret_keys
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.constraints import Constraints
-from django_pgbus.tasks.masking import MASK, masked, scrubbed, value_without
+from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.scrubbing import Scrubber
 
 MOST_CHARACTERS: Final = 20_000
 MOST_LINE: Final = 300
@@ -78,10 +79,13 @@ def limited_to(stored: str | None) -> SafeString | str:
 
 
 def chosen_key(key: str, stored: str | None) -> str:
-    """Return a key as it was chosen, which a job carries where the key itself is a hash."""
-    bound = _constraints(stored)
-    names = {part.key: part.name for part in (bound.unique, bound.limit) if part is not None}
-    return showable(names.get(key) or key)
+    """Return a key as it was chosen, which a job carries where the key itself is a hash or contains a secret."""
+    return showable(_constraints(stored).name_of(key))
+
+
+def key_reference(key: str, stored: str | None) -> str:
+    """Return what a link uses for a key of a job with these constraints."""
+    return secret_keys.reference(key, _constraints(stored).name_of(key))
 
 
 def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
@@ -96,10 +100,7 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
         if policy_of(task).sensitive:
             return MASK
         args, kwargs = [], {}
-
-    def scrub(text: str) -> str:
-        return scrubbed(text, task, args, kwargs)
-
+    scrub = Scrubber(secrets_of(task, args, kwargs))
     try:
         return pretty(value_without(json.loads(stored), scrub))
     except (ValueError, RecursionError):
@@ -108,7 +109,7 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
 
 def attempts(errors: Any, payload: str, task: AnyTask | None) -> list[Attempt]:
     """Return the failed attempts on record, the last one first."""
-    return attempts_without(errors, lambda text: _scrubbed(text, payload, task))
+    return attempts_without(errors, _scrubber(payload, task))
 
 
 def attempts_without(errors: Any, scrub: Callable[[str], str]) -> list[Attempt]:
@@ -141,7 +142,7 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
     return Attempt(
         number=nth if isinstance(nth, int) else None,
         exception=showable(str(entry.get("exception") or "")),
-        traceback=scrub(showable(str(entry.get("traceback") or ""), MOST_CHARACTERS)),
+        traceback=showable(scrub(str(entry.get("traceback") or "")), MOST_CHARACTERS),
         worker=str(entry.get("worker") or ""),
         started_at=_moment(entry.get("started_at")),
         failed_at=_moment(entry.get("failed_at")),
@@ -159,14 +160,13 @@ def _of_key(key: str, told: str) -> SafeString:
     return format_html('<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', showable(key), told)
 
 
-def _scrubbed(text: str, payload: str, task: AnyTask | None) -> str:
-    if task is None:  # tracebacks are scrubbed when they are recorded, too
-        return text
+def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
+    if task is None or not policy_of(task).sensitive:  # tracebacks are scrubbed when they are recorded, too
+        return str
     try:
-        args, kwargs = decode(payload)
-        return scrubbed(text, task, args, kwargs)
+        return Scrubber(secrets_of(task, *decode(payload)))
     except (InvalidPayload, TypeError, ValueError):
-        return MASK if policy_of(task).sensitive else text
+        return lambda text: MASK
 
 
 def _moment(text: Any) -> datetime | None:

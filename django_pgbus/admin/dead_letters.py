@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -22,6 +23,8 @@ from django_pgbus.admin.lists import QueueFilter, field_filter
 from django_pgbus.admin.shown import end
 from django_pgbus.admin.work import BatchFilter, WorkAdmin
 from django_pgbus.conf import database
+from django_pgbus.observability import key_names
+from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
@@ -46,8 +49,12 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[Done]:
 def _stay(refused: Mapping[int, Entered]) -> Iterator[Done]:
     """Yield why each one that cannot enter stays; beyond the first few only how many."""
     named = sorted(refused)[:MOST_NAMED]
+    names = key_names.names_of(named)
     for id in named:
-        why = _why(id, refused[id])
+        outcome = refused[id]
+        if isinstance(outcome, (HeldElsewhere, LimitReached)):
+            outcome = replace(outcome, key=names.get(stored(outcome.key), outcome.key))
+        why = _why(id, outcome)
         yield Done(frozenset([id]), "", lambda number, why=why: why, messages.WARNING, why)  # type: ignore[misc]
     yield Done(frozenset(refused) - {*named}, "", _more_stay, messages.WARNING, "more")
 

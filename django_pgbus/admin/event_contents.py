@@ -94,7 +94,7 @@ def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:
     if handler is None or not handler.policy.sensitive:  # tracebacks are scrubbed when they are recorded, too
         return text
     try:
-        body, _headers = running.opened(stored)
-        return without(text, secrets_in(body, handler.policy.sensitive))
+        body, carried = running.opened(stored)
+        return without(text, secrets_in([body, carried], handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
         return MASK

@@ -17,6 +17,7 @@ from django_pgbus.admin.base import PgbusAdmin
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.conf import database
 from django_pgbus.queues.models import Message
+from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
 MOST: Final = 20  # holders that are named
@@ -46,7 +47,7 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
         yield {
             "what": text,
             "key": words.showable(contents.chosen_key(slot.key, job.constraints)),
-            "key_url": page.link(request, Semaphore, q=slot.key),
+            "key_url": page.link(request, Semaphore, q=contents.key_reference(slot.key, job.constraints)),
             "holder": str(slot.message_id) if waits else "",
             "holder_url": page.link(request, Message, "change", quote(slot.message_id)) if waits else "",
             "since": words.moment(slot.taken_at),
@@ -55,8 +56,8 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
     if len(found) > MOST:
         yield {
             "what": _("and more"),
-            "key_url": page.link(request, Semaphore, q=job.key),
-            "key": words.showable(job.key),
+            "key_url": page.link(request, Semaphore, q=contents.key_reference(job.key, job.constraints)),
+            "key": contents.chosen_key(job.key, job.constraints),
         }
 
 
@@ -75,11 +76,14 @@ def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str
     keys = UniquenessKey.objects.using(database())
     mine = keys.filter(key=job.key) if waits else keys.filter(message_id=job.pk).exclude(strategy=UNTIL_FINISHED)
     for lock in mine.order_by("key")[:MOST]:
+        name = contents.chosen_key(lock.key, job.constraints)
+        if name == lock.key:
+            name = words.showable(lock.name or lock.key)
         other = waits and lock.strategy != UNTIL_FINISHED
         yield {
             "what": _("Uniqueness key"),
-            "key": words.showable(lock.name or lock.key),
-            "key_url": page.link(request, Semaphore, q=lock.key),
+            "key": name,
+            "key_url": page.link(request, Semaphore, q=secret_keys.reference(lock.key, name)),
             "holder": (str(lock.message_id) if other else gettext("batch %(id)s") % {"id": lock.message_id})
             if waits
             else "",

@@ -28,9 +28,10 @@ from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.conf import database
+from django_pgbus.observability import key_names
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import StoredKey, why_unusable
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import lifecycle, secret_keys
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
@@ -156,7 +157,7 @@ class Release(KeyDecision):
             with transaction.atomic(using=database()):
                 freed: int = concurrency.release(StoredKey(found.key), even_running=bool(shown), only=shown)
                 if freed:
-                    log(Semaphore(key=found.key, name=found.name), _released(freed))
+                    log(Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name), _released(freed))
                 return freed
 
         freed = retrying(transition)
@@ -210,7 +211,7 @@ class DiscardParked(KeyDecision):
     def carry_out(self, found: KeyStats, form: QueryDict, log: Log) -> Iterator[Told]:
         """Discard them batch by batch; the log says before what was decided, and after what was done."""
         up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
-        about = Semaphore(key=found.key, name=found.name)
+        about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
         log(about, gettext("Decided to discard the parked jobs up to job %(id)s.") % {"id": up_to})
         done = concurrency.discard_parked(StoredKey(found.key), up_to=up_to, seen_at=seen_at)
         text = ngettext("%(number)s parked job was discarded.", "%(number)s parked jobs were discarded.", done)
@@ -229,9 +230,9 @@ class DiscardLock(KeyDecision):
 
     def find(self, query: QueryDict) -> LockStats | None:
         """Return the lock if whoever was shown still holds it."""
-        key = query.get("key", "")
+        key = secret_keys.resolve(query.get("key", ""))
         found = None if why_unusable(key) else uniqueness_stats.lock(key)
-        return found if found and str(found.message) == query.get("job") else None
+        return key_names.masked_locks([found])[0] if found and str(found.message) == query.get("job") else None
 
     def ask(self, found: LockStats) -> dict[str, Any]:
         """Return the warning that the job may then exist twice, or the batch run beside another."""
@@ -275,7 +276,9 @@ class DiscardLock(KeyDecision):
             with transaction.atomic(using=database()):
                 held = unique_keys.discard_lock(StoredKey(found.key), found.message)
                 if held:
-                    log(UniquenessKey(key=found.key, name=found.name), log_text % job)
+                    log(
+                        UniquenessKey(key=secret_keys.reference(found.key, found.name), name=found.name), log_text % job
+                    )
                     let_in = partial(lifecycle.let_in, (), [found.key])
                     transaction.on_commit(let_in, using=database(), robust=True)
                 return held
@@ -293,8 +296,9 @@ KEY_DECISIONS: Final[tuple[KeyDecision, ...]] = (RELEASE, DISCARD_PARKED, DISCAR
 
 
 def _limited(query: QueryDict) -> KeyStats | None:
-    key = query.get("key", "")
-    return None if why_unusable(key) else concurrency_stats.key(key)
+    key = secret_keys.resolve(query.get("key", ""))
+    found = None if why_unusable(key) else concurrency_stats.key(key)
+    return found and key_names.masked_limits([found])[0]
 
 
 def _runs(text: str) -> frozenset[tuple[int, int]]:

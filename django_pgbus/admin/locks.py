@@ -25,9 +25,11 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.concurrency.stats import KeyStats, Totals
+from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.queues.stats import Count
+from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
@@ -73,7 +75,7 @@ class LocksAdmin(KeyDecidingAdmin):
     # --- uniqueness ---------------------------------------------------------------------------------------
 
     def _unique(self, request: HttpRequest, search: str) -> dict[str, Any]:
-        locks = uniqueness_stats.locks(search)
+        locks = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(search)))
         total = uniqueness_stats.total()
         waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
         may_discard = self.may(request, DISCARD_LOCK)
@@ -91,6 +93,7 @@ class LocksAdmin(KeyDecidingAdmin):
         self, request: HttpRequest, lock: LockStats, waiting: Count, *, may_discard: bool
     ) -> dict[str, Any]:
         model, place = PLACES[lock.place]
+        reference = secret_keys.reference(lock.key, lock.name)
         return {
             "key": words.shortened(lock.name or lock.key, MOST_OF_A_KEY),
             "strategy": _label(lock.strategy),
@@ -102,8 +105,8 @@ class LocksAdmin(KeyDecidingAdmin):
             "age": words.age(lock.held_for),
             "since": words.moment(lock.created_at),
             "waiting": words.count(waiting) if waiting else "",
-            "waiting_url": self._parked_url(request, "key", lock.key) if waiting else "",
-            "discard_url": self.decide_url(DISCARD_LOCK, key=lock.key, job=lock.message) if may_discard else "",
+            "waiting_url": self._parked_url(request, "key", reference) if waiting else "",
+            "discard_url": self.decide_url(DISCARD_LOCK, key=reference, job=lock.message) if may_discard else "",
         }
 
     # --- concurrency --------------------------------------------------------------------------------------
@@ -113,8 +116,10 @@ class LocksAdmin(KeyDecidingAdmin):
         if not search:
             keys = concurrency_stats.busiest()
         else:
+            search = secret_keys.resolve(search)
             wanted = [] if why_unusable(search) else sorted({search, stored(search)})
             keys = [key for key in concurrency_stats.described(wanted) if key.slots or key.parked]
+        keys = key_names.masked_limits(keys)
         may_release, may_discard = self.may(request, RELEASE), self.may(request, DISCARD_PARKED)
         rows = [self._limited_row(request, key, release=may_release, discard=may_discard) for key in keys]
         most = concurrency_stats.MOST_KEYS
@@ -143,7 +148,8 @@ class LocksAdmin(KeyDecidingAdmin):
         yield {"number": words.count(totals.at_limit), "label": at_limit}
 
     def _limited_row(self, request: HttpRequest, key: KeyStats, *, release: bool, discard: bool) -> dict[str, Any]:
-        of_key = {"key": key.key}
+        reference = secret_keys.reference(key.key, key.name)
+        of_key = {"key": reference}
         more = key.slots.number - len(key.holders)
         return {
             "key": words.shortened(key.name or key.key, MOST_OF_A_KEY),
@@ -161,7 +167,7 @@ class LocksAdmin(KeyDecidingAdmin):
             "more": words.number(more) if more > 0 else "",
             "locked": _locked(key),
             "parked": words.count(key.parked),
-            "parked_url": self._parked_url(request, "semaphore", key.key) if key.parked else "",
+            "parked_url": self._parked_url(request, "semaphore", reference) if key.parked else "",
             "not_due": words.number(key.not_due) if key.not_due else "",
             "oldest": "" if key.oldest is None else words.age(key.oldest),
             "release_url": self.decide_url(RELEASE, **of_key) if release and key.slots else "",

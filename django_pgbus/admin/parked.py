@@ -19,6 +19,8 @@ from django_pgbus.admin.jobs import WORK
 from django_pgbus.admin.lists import ChoiceFilter, FarQueueFilter, GivenFilter
 from django_pgbus.admin.work import BatchFilter, WorkAdmin
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks.masking import MASK
 from django_pgbus.worker import waiting
 from django_pgbus.worker.waiting import Standing
 
@@ -43,9 +45,14 @@ class KeyFilter(GivenFilter):
     title = _("key")
     parameter_name = "key"
 
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
+        """Return the given key, or a mask for the reference to a key with a secret."""
+        given = super().lookups(request, model_admin)
+        return [(value, label if secret_keys.resolve(value) == value else MASK) for value, label in given]
+
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return who waits for the key, found by the index of the line."""
-        return queryset.filter(waits_for__in=BlockedExecution.WaitsFor.values, key=value)
+        return queryset.filter(waits_for__in=BlockedExecution.WaitsFor.values, key=secret_keys.resolve(value))
 
 
 class ParkedAdmin(WorkAdmin):
@@ -86,7 +93,7 @@ class ParkedAdmin(WorkAdmin):
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add the way to the locks."""
         super().finish_page(request, context)
-        key = context["original"].key
+        key = contents.key_reference(context["original"].key, context["original"].constraints)
         if url := self.link(request, Semaphore, q=key):
             context["pgbus_buttons"] = [{"label": _("Locks"), "url": url}, *context["pgbus_buttons"]]
 

@@ -29,6 +29,8 @@ from django_pgbus.worker.stats import WorkerStats
 from django_pgbus.worker.waiting import Text
 
 PAUSE_PERMISSION: Final = "pgbus.pause_queue"
+# Browsers drop these from the path of a URL. No queue name contains a star.
+DOT_SEGMENTS: Final = {".": "*.", "..": "*.."}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,13 +111,17 @@ class QueueAdmin(PgbusAdmin):
             raise PermissionDenied
         return HttpResponseRedirect(self.url("changelist"))
 
+    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
+        """Return the state of a queue, for its history; Django has unquoted `object_id`."""
+        return super().get_object(request, _without_star(object_id), from_field)
+
     def pause_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Ask whether to pause a queue, and do it."""
-        return self._switch(request, PAUSE, unquote(object_id))
+        return self._switch(request, PAUSE, _from_segment(object_id))
 
     def resume_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Ask whether to resume a queue, and do it."""
-        return self._switch(request, RESUME, unquote(object_id))
+        return self._switch(request, RESUME, _from_segment(object_id))
 
     # --- the page -----------------------------------------------------------------------------------------
 
@@ -135,8 +141,8 @@ class QueueAdmin(PgbusAdmin):
                 {"text": words.number(serving), "url": ""},
             ],
             "switch": _switch_for(queue).label,
-            "switch_url": self.url(_switch_for(queue).name, quote(queue.name)) if may_pause else "",
-            "history_url": self.url("history", quote(queue.name)) if queue.paused else "",
+            "switch_url": self.url(_switch_for(queue).name, _to_segment(queue.name)) if may_pause else "",
+            "history_url": self.url("history", _to_segment(queue.name)) if queue.paused else "",
         }
 
     def _cell(self, request: HttpRequest, count: Count, model: Any, **query: str) -> dict[str, str]:
@@ -191,6 +197,18 @@ class QueueAdmin(PgbusAdmin):
             self.message_user(request, str(error), messages.ERROR)
             return
         self.message_user(request, switch.done % {"queue": words.showable(name)}, messages.SUCCESS)
+
+
+def _to_segment(name: str) -> str:
+    return DOT_SEGMENTS.get(name) or str(quote(name))
+
+
+def _from_segment(segment: str) -> str:
+    return _without_star(unquote(segment))
+
+
+def _without_star(name: str) -> str:
+    return name[1:] if name in DOT_SEGMENTS.values() else name
 
 
 def _switch_for(queue: QueueStats) -> Switch:

@@ -29,10 +29,9 @@ def payload(stored: str, consumer: Consumer | None) -> str:
 
 def traceback(text: str, stored: str | None, consumer: Consumer | None) -> str:
     """Return a traceback without the sensitive values of the entry, which exceptions like to quote."""
-    text = words.showable(text, MOST_CHARACTERS)
     if consumer is None or not consumer.sensitive or stored is None:  # it was scrubbed when it was recorded, too
-        return text
+        return words.showable(text, MOST_CHARACTERS)
     try:
-        return without(text, secrets_in(json.loads(stored), consumer.sensitive))
+        return words.showable(without(text, secrets_in(json.loads(stored), consumer.sensitive)), MOST_CHARACTERS)
     except (ValueError, RecursionError):
         return MASK

@@ -7,6 +7,7 @@ One page lists them, one shows a stream with its groups, one a failed entry with
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -39,7 +40,9 @@ from django_pgbus.streams.states import (
     PartitionState,
     StreamState,
 )
+from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.tasks.sensitive import masked_entry_key
 from django_pgbus.worker import waiting
 from django_pgbus.worker.waiting import Kind, Situation, Text
 
@@ -201,7 +204,13 @@ class StreamsAdmin(KeyDecidingAdmin):
     def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
         names = {group.id: group.name for group in groups}
         found = stats.exceptions(names, stats.MOST_LISTED + 1)
-        shown = found[: stats.MOST_LISTED]
+        consumers = {group.id: consumer_of(stream.name, group.name, group.handler) for group in groups}
+        sensitive = {id for id, consumer in consumers.items() if consumer and consumer.sensitive}
+        # The list reads no payloads, so it cannot tell which part of such a key is secret.
+        shown = [
+            replace(entry, key=MASK) if entry.key and entry.group in sensitive else entry
+            for entry in found[: stats.MOST_LISTED]
+        ]
         decisions = [
             {"label": text, "url": self.url(decision.name), "destroys": decision is DISCARD}
             for decision, text in ((REDRIVE, _("Redrive selected")), (DISCARD, _("Discard selected")))
@@ -296,6 +305,7 @@ class StreamsAdmin(KeyDecidingAdmin):
         consumer = consumer_of(stream.name, entry.group, entry.handler)
         content = stats.content(stream.id, entry) if stream.has_log else Content(payload=None, appended_at=None)
         kind, state = _state(entry)
+        sensitive = consumer.sensitive if consumer else ()
         traceback = stream_contents.traceback(entry.traceback, content.payload, consumer)
         return {
             "kind": kind.value,
@@ -305,7 +315,9 @@ class StreamsAdmin(KeyDecidingAdmin):
             "importable": consumer is not None,
             "position": words.number(entry.position),
             "attempts": words.number(entry.attempts),
-            "key": None if entry.key is None else words.showable(entry.key),
+            "key": None
+            if entry.key is None
+            else words.showable(masked_entry_key(entry.key, content.payload, sensitive)),
             "appended": words.moment(content.appended_at),
             "since": words.moment(entry.created_at),
             "failed_at": words.moment(entry.failed_at),

@@ -55,7 +55,7 @@ def moment(at: datetime | None) -> str:
     """Return a time to the second in the current time zone: job systems are read by the second."""
     if at is None:
         return ""
-    local = localtime(at) if is_aware(at) else at
+    local = _local(at)
     return f"{_unbroken(date_format(local, str(DATES)))} {local:%H:%M:%S}"
 
 
@@ -63,8 +63,15 @@ def clock(at: datetime | None) -> str:
     """Return a time to the second, with its date unless that is today."""
     if at is None:
         return ""
-    local = localtime(at) if is_aware(at) else at
+    local = _local(at)
     return f"{local:%H:%M:%S}" if local.date() == datetime.now(local.tzinfo).date() else moment(at)
+
+
+def _local(at: datetime) -> datetime:
+    try:
+        return localtime(at) if is_aware(at) else at
+    except OverflowError:  # the first and last hours that Python can represent
+        return at
 
 
 def age(seconds: float) -> str:

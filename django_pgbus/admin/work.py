@@ -27,6 +27,7 @@ from django_pgbus.admin.timeline import timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
+from django_pgbus.observability import key_names
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
@@ -142,7 +143,11 @@ class WorkAdmin(EventCopiesAdmin):
         paths = {_key(row) for row in rows}
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
         situation = waiting.situation()
+        loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
+        masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
         for row in rows:
+            if row.pk in masked:
+                row.constraints = masked[row.pk]
             row.found_task = found[_key(row)]
             row.situation = situation
             row.standing = self.standing(row)

@@ -25,6 +25,7 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.discovery import autodiscover as autodiscover  # with what else declares itself
 from django_pgbus.tasks.lookup import imported
@@ -204,15 +205,9 @@ def _checked_path(target: Any) -> str:
         raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
     if is_class and not callable(getattr(target, "handle", None)):
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
-    try:
-        if is_class:
-            inspect.signature(target).bind()
-            inspect.signature(target.handle).bind(None, None)
-        else:
-            inspect.signature(target).bind(None)
-    except TypeError as error:
+    if error := (call_error(target, 0) or call_error(target.handle, 2)) if is_class else call_error(target, 1):
         takes = "is made without arguments and its `handle` takes one event" if is_class else "takes one event"
-        raise InvalidHandler(f"A handler {takes}; {path} cannot be called so: {error}.") from None
+        raise InvalidHandler(f"A handler {takes}; {path} cannot be called so: {error}.")
     if inspect.isgeneratorfunction(_function(target)) or inspect.isasyncgenfunction(_function(target)):
         raise InvalidHandler(f"{path} contains a yield: calling it would make a generator and run nothing of it.")
     return path

@@ -8,13 +8,14 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Any, Final, TypeVar
 
-from django.db import connections
+from django.db import DEFAULT_DB_ALIAS, ProgrammingError, connections
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.cursors import KeptCursors
 
 T = TypeVar("T")
 
+UNDEFINED_OBJECT: Final = frozenset({"42P01", "42703", "42883"})  # SQLSTATE: table, column, function
 LONGEST_CACHED: Final = 4096  # psycopg searches a longer text for its parameters each time it is sent
 
 
@@ -64,8 +65,19 @@ class Statement:
         if kept is not None and kept.session is connection.connection:
             return kept.run(self.sent, params or None, read)
         with connection.cursor() as cursor:
-            cursor.execute(self.sent, params or None)
+            try:
+                cursor.execute(self.sent, params or None)
+            except ProgrammingError as error:
+                _suggest_migrate(error, connection.alias)
+                raise
             return read(cursor)
+
+
+def _suggest_migrate(error: ProgrammingError, alias: str) -> None:
+    """Add a hint to the message if one of our tables, columns or functions does not exist."""
+    if getattr(error.__cause__, "sqlstate", None) in UNDEFINED_OBJECT:
+        option = "" if alias == DEFAULT_DB_ALIAS else f" --database {alias}"
+        error.args = (f"{error}\nAre the migrations of pgbus applied? Run `python manage.py migrate{option}`.",)
 
 
 @lru_cache(maxsize=256)

@@ -14,6 +14,7 @@ from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, Jo
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, outcomes, refusals, results, tracing
 from django_pgbus.tasks.blocks import Block, joined
+from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
     TASK_MAX_PRIORITY,
@@ -37,6 +38,9 @@ from django_pgbus.tasks.task import PgbusTask, changed
 P = ParamSpec("P")
 R = TypeVar("R")
 
+# Later and earlier times overflow when a reader converts them to its time zone.
+EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
+LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
 MOST_VALID: Final = 1000  # tasks that a backend remembers to be valid; using() makes a new one each time
 
 
@@ -88,6 +92,7 @@ class PgbusBackend(BaseTaskBackend):
         self._validate_once(task)
         path = checked_path(task)
         arguments = prepare(args, kwargs)
+        check_arguments(task, arguments.args, arguments.kwargs)
         if not tracing.hooks:
             return self._enqueue(task, path, arguments)
         about = tracing.Sending(operation="send", destination=task.queue_name, task=path)
@@ -121,7 +126,7 @@ class PgbusBackend(BaseTaskBackend):
         """
         self._validate_once(task)
         path = checked_path(task)
-        arguments = [_prepared(index, row) for index, row in enumerate(rows)]
+        arguments = [_prepared(task, index, row) for index, row in enumerate(rows)]
         if not tracing.hooks or not arguments:
             return self._store(task, path, arguments, joined())
         about = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
@@ -169,7 +174,7 @@ class PgbusBackend(BaseTaskBackend):
             result = results.fresh(task, outcome, given, self.alias)
             task_enqueued.send(type(self), task_result=result)
             return result
-        error = refusals.error_of(work.task, outcome)
+        error = refusals.enqueue_error(work, outcome)
         policy = refusals.policy_of(work.constraints, outcome)
         if policy in {"reject", "raise"}:
             return error
@@ -209,7 +214,7 @@ def _carrying(arguments: Payload, about: tracing.Sending) -> Payload:
     return arguments._replace(text=tracing.carried(arguments.text, about.headers))
 
 
-def _prepared(index: int, row: Any) -> Payload:
+def _prepared(task: AnyTask, index: int, row: Any) -> Payload:
     match row:
         case [list() | tuple() as args, Mapping() as kwargs]:
             pass
@@ -217,9 +222,11 @@ def _prepared(index: int, row: Any) -> Payload:
             message = f"rows[{index}] is not a pair (args, kwargs) of a list and a dict."
             raise InvalidPayload(message, path=f"rows[{index}]")
     try:
-        return prepare(args, kwargs)
+        arguments = prepare(args, kwargs)
+        check_arguments(task, arguments.args, arguments.kwargs)
     except InvalidPayload as error:
         raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
+    return arguments
 
 
 def _check_priority(priority: Any) -> None:
@@ -245,5 +252,8 @@ def _check_run_after(run_after: Any) -> None:
 
 def _due(run_after: datetime | timedelta | None) -> datetime | timedelta | None:
     if isinstance(run_after, datetime) and not settings.USE_TZ and timezone.is_naive(run_after):
-        return timezone.make_aware(run_after, timezone.get_default_timezone())
-    return run_after
+        run_after = timezone.make_aware(run_after, timezone.get_default_timezone())
+    if isinstance(run_after, timedelta):
+        due = datetime.now(UTC) + run_after
+        return run_after if EARLIEST_DUE <= due <= LATEST_DUE else _due(due)
+    return run_after and min(max(run_after, EARLIEST_DUE), LATEST_DUE)

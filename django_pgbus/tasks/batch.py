@@ -11,7 +11,6 @@ transactions in Django: there the members are kept until the end of the block, a
 
 from __future__ import annotations
 
-import inspect
 import json
 import threading
 from collections.abc import Mapping, Sequence
@@ -33,6 +32,7 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import batch_ends, batch_hooks, lifecycle, outcomes, refusals, results
 from django_pgbus.tasks.batch_ends import EVENTS, Callback, NewBatch
 from django_pgbus.tasks.blocks import Block, Kept, current, open_block
+from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import encode_value
@@ -382,7 +382,7 @@ async def acurrent_batch() -> Batch | None:
 
 
 def _refuse(one: Kept, outcome: outcomes.Entered) -> None:
-    error = refusals.error_of(one.work.task, outcome)
+    error = refusals.enqueue_error(one.work, outcome)
     policy = refusals.policy_of(one.work.constraints, outcome)
     if policy in {"reject", "raise"}:
         raise error
@@ -427,11 +427,8 @@ def _callback(event: str, task: Any) -> Callback:
 
 def _check_signature(event: str, task: PgbusTask) -> None:
     """Raise InvalidTask for a callback that cannot be called with its one argument: at the end it would be too late."""
-    given: list[Any] = [None, {}] if task.takes_context else [{}]
-    try:
-        inspect.signature(task.func).bind(*given)
-    except TypeError as error:
+    if error := call_error(task.func, 2 if task.takes_context else 1):
         raise InvalidTask(
             f"{event}: {task.module_path} cannot be called with one dict ({error}). Write it as "
             f"def {task.func.__name__}({'context, ' if task.takes_context else ''}batch)."
-        ) from None
+        )

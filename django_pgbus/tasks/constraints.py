@@ -20,13 +20,15 @@ from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres.keys import shown, stored, why_unusable
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.masking import secrets_of
+from django_pgbus.tasks.secret_keys import masked_key
 from django_pgbus.uniqueness.policy import ON_CONFLICT as ON_UNIQUE_CONFLICT
 from django_pgbus.uniqueness.policy import STRATEGIES, Unique
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BoundKey:
-    """The uniqueness key of one task: `name` is what was chosen, where the key is stored as its hash."""
+    """The uniqueness key of one task: `name` is what people see, where the key is hashed or contains a secret."""
 
     key: str
     name: str
@@ -72,6 +74,10 @@ class Constraints:
     def until_executed(self) -> BoundKey | None:
         """Return the key that is taken at enqueue, if there is one."""
         return self.unique if self.unique and self.unique.strategy == "until_executed" else None
+
+    def name_of(self, key: str) -> str:
+        """Return what people see of one of its stored keys."""
+        return next((part.name for part in (self.unique, self.limit) if part and part.key == key and part.name), key)
 
     def text(self) -> str | None:
         """Return them as they are stored: None for a task that is not constrained."""
@@ -151,11 +157,14 @@ def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Const
     unique: Unique | None = getattr(task, "unique", None)
     limit: Limit | None = getattr(task, "limit", None)
     made = Constraints()
+    secrets = secrets_of(task, args, kwargs) if getattr(task, "sensitive", ()) else []
     if unique is not None:
         key = _key_of(task, "ensures_uniqueness", unique.key, args, kwargs)
         made = replace(
             made,
-            unique=BoundKey(key=stored(key), name=shown(key), strategy=unique.strategy, on_conflict=unique.on_conflict),
+            unique=BoundKey(
+                key=stored(key), name=_name_of(key, secrets), strategy=unique.strategy, on_conflict=unique.on_conflict
+            ),
         )
     if limit is not None:
         key = _key_of(task, "limits_concurrency", limit.key, args, kwargs)
@@ -163,13 +172,20 @@ def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Const
             made,
             limit=BoundLimit(
                 key=stored(key),
-                name=shown(key),
+                name=_name_of(key, secrets),
                 to=limit.to,
                 duration=limit.seconds,
                 on_conflict=limit.on_conflict,
             ),
         )
     return made
+
+
+def _name_of(key: str, secrets: Sequence[Any]) -> str:
+    """Return what people see of a key; empty if that is the stored key."""
+    readable = shown(key) or key
+    masked = masked_key(readable, secrets) if secrets else readable
+    return shown(key) if masked == readable else masked
 
 
 def _key_of(

@@ -8,21 +8,16 @@ code is gone cannot say what is sensitive, so all its arguments are masked.
 from __future__ import annotations
 
 import inspect
-import json
-import traceback
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any
 
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.missing import is_missing
 from django_pgbus.tasks.policy import policy_of
-
-MASK: Final = "********"
-
-# Shorter texts would be replaced inside innocent words.
-_SHORTEST_SECRET: Final = 4
+from django_pgbus.tasks.scrubbing import MASK as MASK
+from django_pgbus.tasks.scrubbing import Scrubber
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -49,6 +44,8 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
         return list(args), dict(kwargs)
     positional, rest, named, others = _parameters(task.func, task.takes_context)
     names = [*positional[: len(args)], *[rest] * (len(args) - len(positional))]
+    if _has_injected_arguments(task, args, kwargs):
+        names = [next(iter(hidden))] * len(args)  # Any of them may be the sensitive one.
     return (
         [MASK if name in hidden else value for name, value in zip(names, args, strict=True)],
         {
@@ -58,20 +55,23 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
     )
 
 
-def scrubbed(text: str, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-    """Return a text, such as a traceback, without the sensitive values of a run: exceptions like to quote them."""
+def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
+    """Return the values of the sensitive arguments of one call."""
     if not policy_of(task).sensitive:
-        return text
+        return []
     shown_args, shown_kwargs = masked(task, args, kwargs)
     pairs = [*zip(shown_args, args, strict=True), *((shown_kwargs[name], kwargs[name]) for name in kwargs)]
-    return without(text, [value for shown, value in pairs if shown is MASK])
+    return [value for shown, value in pairs if shown is MASK]
+
+
+def scrubbed(text: str, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
+    """Return a text, such as a traceback, without the sensitive values of a run: exceptions like to quote them."""
+    return without(text, secrets_of(task, args, kwargs))
 
 
 def without(text: str, secrets: Iterable[Any]) -> str:
-    """Return a text in which these values are masked, whatever they hold."""
-    for secret in sorted(set().union(*map(_texts, secrets)), key=len, reverse=True):
-        text = text.replace(secret, MASK)
-    return text
+    """Return a text in which these values are masked. For several texts, make one Scrubber and reuse it."""
+    return Scrubber(secrets)(text)
 
 
 def value_without(value: Any, scrub: Callable[[str], str]) -> Any:
@@ -92,37 +92,15 @@ class Masked(Exception):
     """Stands in for an exception of a run with sensitive arguments where it would be logged."""
 
 
-def loggable(error: BaseException, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> BaseException:
-    """
-    Return what to raise for others to log: the error itself, or without the sensitive values of its run.
-
-    Django's own log line of a failed task prints the exception in flight.
-    """
-    if not policy_of(task).sensitive:
-        return error
-    text = "".join(traceback.format_exception_only(error))
-    stand_in = Masked(scrubbed(text, task, args, kwargs).strip())
-    stand_in.__cause__ = None  # and so it shows no context either, which would be the error itself
-    return stand_in
-
-
-def _texts(value: Any) -> set[str]:
-    match value:
-        case dict():
-            return set().union(*map(_texts, value.values()))
-        case list() | tuple():
-            return set().union(*map(_texts, value))
-        case bool() | None:
-            return set()
-        case str():
-            return {form for text in (value, value.strip()) for form in _forms(text) if len(form) >= _SHORTEST_SECRET}
-        case _:
-            return {form for form in (str(value),) if len(form) >= _SHORTEST_SECRET}
-
-
-def _forms(text: str) -> tuple[str, ...]:
-    """Return a text as it stands, and as repr() and JSON write it: with quotes and line breaks escaped."""
-    return text, repr(text)[1:-1], json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1]
+def _has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+    """Return whether a decorator changes the arguments, so that a position does not identify a parameter."""
+    if not hasattr(task.func, "__wrapped__"):
+        return False
+    try:
+        inspect.signature(task.func).bind(*[None] * bool(task.takes_context), *args, **kwargs)
+    except TypeError:
+        return True
+    return False
 
 
 @lru_cache(maxsize=512)

@@ -15,7 +15,7 @@ from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask
+from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
 from django_pgbus.uniqueness import policy as uniqueness
 from django_pgbus.uniqueness.policy import Unique
 
@@ -96,7 +96,7 @@ def checked_backoff(value: object, second: str = "task_result") -> Backoff | Non
     if value is None:
         return None
     wanted = f"backoff is a function (exception, {second}) -> seconds, timedelta, or None to give up"
-    if not callable(value):
+    if not callable(value) or isinstance(value, Task):
         raise InvalidTask(f"{wanted}, not {short_repr(value)}; for a constant write `lambda exception, {second}: 10`.")
     if inspect.iscoroutinefunction(value):
         raise InvalidTask(f"{wanted}; an async function cannot be asked.")

@@ -5,7 +5,17 @@ from __future__ import annotations
 from django_pgbus import signals
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.tasks.constraints import Constraints
-from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
+from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached, NewWork
+from django_pgbus.tasks.scrubbing import MASK
+
+
+def enqueue_error(work: NewWork, refused: Entered) -> JobNotUnique | ConcurrencyLimitExceeded:
+    """Return the error for the caller of enqueue(). Its message masks a secret in the key, its `key` attribute does not."""
+    error = error_of(work.task, refused)
+    bound = work.constraints.unique if isinstance(refused, HeldElsewhere) else work.constraints.limit
+    if bound is not None and MASK in bound.name:
+        error.key = bound.key
+    return error
 
 
 def error_of(task: str, refused: Entered) -> JobNotUnique | ConcurrencyLimitExceeded:

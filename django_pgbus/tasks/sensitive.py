@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.secret_keys import masked_key
 
 
 def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
@@ -18,6 +20,16 @@ def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
         case list():
             return [secret for value in body for secret in secrets_in(value, names)]
     return []
+
+
+def masked_entry_key(key: str, payload: str | None, names: tuple[str, ...]) -> str:
+    """Return the ordering key of a stream entry without its sensitive values; without the payload, mask all of it."""
+    if not (key and names):
+        return key
+    try:
+        return MASK if payload is None else masked_key(key, secrets_in(json.loads(payload), names))
+    except (ValueError, RecursionError):
+        return MASK
 
 
 def masked(body: Any, names: tuple[str, ...]) -> Any:

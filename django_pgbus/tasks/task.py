@@ -13,10 +13,11 @@ import difflib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, fields
 from datetime import timedelta
-from typing import Any, Concatenate, Literal, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec, TypeVar, overload
 
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import hints, secret_keys
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
@@ -90,8 +91,29 @@ class PgbusTask(AnyTask):
             object.__setattr__(self, name, value)
         if self.transactional:
             transactional_paths.add(self.module_path)
+        if self.sensitive and any(declared and declared.key for declared in (self.unique, self.limit)):
+            secret_keys.declaring_tasks.add(self.module_path)
         if self.limit is not None:
             limits[self.module_path] = self.limit
+
+    def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
+        """Raise TypeError, as Django's tasks do, but say what to write instead."""
+        name = self.func.__name__
+        raise TypeError(
+            f"{name} is a task and cannot be called directly. Write {name}.enqueue(...) to run it in a worker, or "
+            f"{name}.call(...) to run it in this process."
+        )
+
+    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            hint = f" {hints.METHODS[name]}" if name in hints.METHODS else ""
+            raise AttributeError(f"A task has no attribute {short_repr(name)}.{hint}", name=name, obj=self)
+
+    @property
+    def do_not_call_in_templates(self) -> bool:
+        """Keep `{{ result.task.name }}` working: templates call whatever is callable."""
+        return True
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle by path, as Django 6.1 does: the function itself is hidden behind the task of its name."""
@@ -203,6 +225,8 @@ def task(
 def _unknown(name: str) -> str:
     if name == "run_after":
         return "run_after belongs to one call, not to the task: write .using(run_after=...).enqueue(...)."
+    if name in hints.OPTIONS:
+        return f"task() has no option {name!r}. {hints.OPTIONS[name]}"
     near = difflib.get_close_matches(name, OPTIONS, n=1)
     return f"task() has no option {short_repr(name)}. " + (
         f"Did you mean {near[0]!r}?" if near else f"It has {', '.join(OPTIONS)}."

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import sys
-import traceback
 
 import pytest
 
 from django_pgbus.models import Message
 from django_pgbus.tasks.compat import task_backends, task_finished
-from django_pgbus.tasks.masking import MASK, loggable, masked, scrubbed
+from django_pgbus.tasks.masking import MASK, masked, scrubbed
 from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.tasks.examples import add, import_order, login
@@ -86,27 +85,8 @@ def test_errors_lose_them_however_they_are_written(written):
         assert gone not in shown
 
 
-def test_what_others_log_has_lost_one_that_ends_in_a_line_break():
-    stand_in = loggable(SystemExit("-----key-----\n"), login, ["ann"], {"token": "-----key-----\n"})
-    assert str(stand_in) == f"SystemExit: {MASK}"
-
-
-def in_flight(task, args):
-    """Return what a log line prints while the error of a run is handled."""
-    try:
-        try:
-            raise ValueError(f"refused: {args[-1]!r}")
-        except ValueError as error:
-            raise loggable(error, task, args, {})  # noqa: B904
-    except Exception:
-        return traceback.format_exc()
-
-
-def test_what_others_log_has_lost_them_too():
-    shown = in_flight(import_order, [1, "hunter2"])
-    assert "hunter2" not in shown
-    assert "ValueError: refused: '********'" in shown
-    assert "hunter2" in in_flight(add, [1, "hunter2"])
+def test_a_secret_that_ends_in_a_line_break_is_masked_without_it():
+    assert scrubbed("SystemExit: -----key-----", login, ["ann"], {"token": "-----key-----\n"}) == f"SystemExit: {MASK}"
 
 
 @pytest.mark.django_db

@@ -25,10 +25,11 @@ from django_pgbus.streams.consumers import Consumer, consumer_of
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK as MASK
-from django_pgbus.tasks.masking import masked, scrubbed, value_without, without
+from django_pgbus.tasks.masking import masked, secrets_of, value_without, without
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.runnable import kind_of
+from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.sensitive import masked as masked_keys
 from django_pgbus.tasks.sensitive import secrets_in
 from django_pgbus.tasks.stats import JobDetails
@@ -130,10 +131,7 @@ def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | No
         shown = masked(task, args, kwargs)
     except UNREADABLE:  # nobody can say which part of it is sensitive
         return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
-
-    def scrub(text: str) -> str:
-        return scrubbed(text, task, args, kwargs)
-
+    scrub = Scrubber(secrets_of(task, args, kwargs))
     return Carried(
         payload=words.text_of(_json({"args": shown[0], "kwargs": shown[1]})),
         result=None if result is None else words.text_of(_scrubbed_json(result, scrub)),
@@ -155,7 +153,7 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> Carried:
     return Carried(
         payload=words.text_of(_json(shown)),
         result=None,
-        attempts=_attempts(errors, lambda text: without(text, secrets)),
+        attempts=_attempts(errors, Scrubber(secrets)),
     )
 
 
@@ -181,7 +179,7 @@ def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carrie
     return Carried(
         payload=words.text_of(_json(masked_keys(document, consumer.sensitive))),
         result=None,
-        attempts=_attempts(errors, lambda text: without(text, secrets)),
+        attempts=_attempts(errors, Scrubber(secrets)),
     )
 
 

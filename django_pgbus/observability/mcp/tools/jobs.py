@@ -9,6 +9,7 @@ from uuid import UUID
 
 from pydantic import Field
 
+from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp import contents, inputs, words
 from django_pgbus.observability.mcp.contents import Attempt
 from django_pgbus.observability.mcp.standing import standing
@@ -173,7 +174,7 @@ def found(given: Any) -> stats.JobDetails:
             "There is no job of this id: none was ever committed under it, or it has ended and is not kept any longer "
             "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
         )
-    return job
+    return key_names.masked_jobs([job])[0]
 
 
 def worker_name(job: Any, situation: Situation) -> str:
@@ -183,7 +184,12 @@ def worker_name(job: Any, situation: Situation) -> str:
 
 def _listed(page: Page) -> Jobs:
     situation = waiting.situation()
-    return Jobs(jobs=[_one(job, situation) for job in page.jobs], next=page.next)
+    return Jobs(jobs=[_one(job, situation) for job in key_names.masked_jobs(page.jobs)], next=page.next)
+
+
+def _masked_or_stored(job: stats.Job) -> str:
+    name = constraints.readable(job.constraints).name_of(job.key)
+    return name if contents.MASK in name else job.key
 
 
 def _one(job: stats.Job, situation: Situation) -> Listed:
@@ -201,7 +207,7 @@ def _one(job: stats.Job, situation: Situation) -> Listed:
         since=words.utc(job.since),
         due_at=words.utc(job.due_at),
         worker=worker_name(job, situation),
-        key=words.name(job.key),
+        key=words.name(_masked_or_stored(job)),
         exception=contents.exception_class(job.exception),
         event_id=job.event_id,
         topic=None if job.topic is None else words.name(job.topic),

@@ -11,9 +11,11 @@ from pydantic import Field
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.concurrency.stats import Lease as LeaseOf
+from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp import inputs, words
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
+from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.stats import LockStats
 
@@ -32,6 +34,8 @@ PLACES = {
 class Lock:
     """
     One uniqueness key that is held. `stored_key` is the key as the table has it, which differs where it is a hash.
+
+    For a key that contains a sensitive argument it is a reference, which the `key` parameter accepts.
 
     `holder` is the id of a job, or of a batch if `holder_kind` says so; `waiting` jobs are parked for the key.
     """
@@ -105,7 +109,7 @@ class Concurrency:
 
 def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
     """Tell which uniqueness keys are held, by which job or batch, since when, and how many jobs wait for each."""
-    found = uniqueness_stats.locks(key, limit)
+    found = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(key), limit))
     waiting = concurrency_stats.waiting_for([lock.key for lock in found])
     return Locks(
         total=uniqueness_stats.total(), locks=[lock_of(lock, waiting.get(lock.key, Count(0))) for lock in found]
@@ -119,7 +123,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     And each busy key: its value and limit, its holders and whether they beat, how many wait and the oldest wait.
     """
     totals = concurrency_stats.totals()
-    if key:
+    if key := secret_keys.resolve(key):
         wanted = concurrency_stats.described(sorted({key, stored(key)}))
         found = [one for one in wanted if one.slots or one.parked]
     else:
@@ -130,7 +134,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
         parked_for_uniqueness_keys=totals.parked_for_keys.number,
         slots_held=totals.slots,
         keys_at_limit=totals.at_limit,
-        keys=[limited_key(one) for one in found],
+        keys=[limited_key(one) for one in key_names.masked_limits(found)],
     )
 
 
@@ -138,7 +142,7 @@ def lock_of(lock: LockStats, waiting: Count) -> Lock:
     """Return a uniqueness key as it is told."""
     return Lock(
         key=words.name(lock.name or lock.key),
-        stored_key=lock.key,
+        stored_key=secret_keys.reference(lock.key, lock.name),
         strategy=lock.strategy,
         queue=words.name(lock.queue),
         holder=lock.message,
@@ -154,7 +158,7 @@ def limited_key(key: KeyStats) -> LimitedKey:
     """Return a limited key as it is told."""
     return LimitedKey(
         key=words.name(key.name or key.key),
-        stored_key=key.key,
+        stored_key=secret_keys.reference(key.key, key.name),
         value=key.slots,
         limit=key.capacity,
         at_limit=key.at_limit,

@@ -14,6 +14,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import Failed, GroupState, LeaseState, StreamState
+from django_pgbus.tasks.sensitive import masked_entry_key
 from django_pgbus.worker import waiting
 from django_pgbus.worker.waiting import Situation
 
@@ -208,14 +209,16 @@ def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situatio
 
 def _failed(stream: StreamState, failed: Failed, group: GroupState, *, tell: bool) -> FailedEntry:
     payload, traceback = contents.REDACTED, contents.REDACTED if failed.traceback else ""
+    consumer, carried = consumer_of(stream.name, group.name, group.handler), None
     if tell:
         entry = next(iter(stats.failed(stream.id, [failed.id], 1)), None)
         carried = None if entry is None else stats.content(stream.id, entry)
         payload, traceback = contents.of_entry(
             None if carried is None else carried.payload,
             failed.traceback if entry is None else entry.traceback,
-            consumer=consumer_of(stream.name, group.name, group.handler),
+            consumer=consumer,
         )
+    sensitive = consumer.sensitive if consumer else ()
     return FailedEntry(
         id=failed.id,
         group=words.name(group.name),
@@ -224,7 +227,7 @@ def _failed(stream: StreamState, failed: Failed, group: GroupState, *, tell: boo
         attempts=failed.attempts,
         due_at=words.known_utc(failed.due_at),
         failed_at=words.utc(failed.failed_at),
-        key=words.name(failed.key or ""),
+        key=words.name(masked_entry_key(failed.key or "", carried.payload if carried else None, sensitive)),
         exception=contents.exception_class(failed.exception),
         payload=payload,
         traceback=traceback,

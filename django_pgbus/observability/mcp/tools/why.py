@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
@@ -18,6 +18,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
+from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.stats import JobDetails
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.worker import waiting
@@ -116,6 +117,10 @@ def _asked(job: JobDetails) -> Asked:
     unique_key = job.key if job.waits_for == "key" else bound.unique.key if bound.unique else ""
     lock = uniqueness_stats.lock(unique_key) if unique_key else None
     limit = concurrency_stats.key(job.key) if job.waits_for == "semaphore" else None
+    if lock is not None and MASK in (masked := bound.name_of(lock.key)):
+        lock = replace(lock, name=masked)
+    if limit is not None and MASK in (masked := bound.name_of(limit.key)):
+        limit = replace(limit, name=masked)
     slot = concurrency_stats.slot_of(job.id)
     holds = []
     if lock is not None and lock.message == job.id and not lock.of_batch:
@@ -302,8 +307,7 @@ def _paused_by(asked: Asked) -> str:
 
 
 def _key(asked: Asked) -> str:
-    unique = asked.bound.unique
-    return words.name((unique.name if unique and unique.key == asked.job.key else "") or asked.job.key)
+    return words.name(asked.bound.name_of(asked.job.key))
 
 
 def _for(since: datetime, job: JobDetails) -> str:

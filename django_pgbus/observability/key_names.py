@@ -1,0 +1,105 @@
+"""
+Mask the names of keys before the admin or the MCP server shows them.
+
+A job stores the masked name of its key when it is enqueued. That is not enough for jobs from version 0.1.0, or from
+before their task declared the argument sensitive: their names are worked out here, from their arguments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from django_pgbus.concurrency.models import BlockedExecution
+from django_pgbus.concurrency.stats import KeyStats
+from django_pgbus.conf import database
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.tasks import constraints
+from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.masking import MASK, secrets_of
+from django_pgbus.tasks.payload import decode
+from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.secret_keys import masked_key
+from django_pgbus.uniqueness.stats import LockStats
+
+if TYPE_CHECKING:
+    from django_pgbus.tasks.stats import Job, JobDetails
+
+J = TypeVar("J", "Job", "JobDetails")
+
+JOB_MODELS: Final = (Message, Delayed, BlockedExecution, DeadLetter, Archived)
+
+
+def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
+    """
+    Return {id: constraints with masked names} for those of these (id, task path, constraints) that need a change.
+
+    Makes one query if any of the tasks has sensitive arguments.
+    """
+    bound = [(id, path, constraints.readable(text)) for id, path, text in jobs if text is not None]
+    tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.at_entrance}}
+    sensitive = {path: task for path, task in tasks.items() if task is not None and policy_of(task).sensitive}
+    payloads = dict(_columns([id for id, path, _ in bound if path in sensitive], "id", "payload"))
+    changed = {}
+    for id, path, carried in bound:
+        if path in sensitive:
+            secrets = _secrets(sensitive[path], payloads.get(id, ""))
+            masked = replace(carried, unique=_masked(carried.unique, secrets), limit=_masked(carried.limit, secrets))
+            if masked != carried:
+                changed[id] = masked.text()
+    return changed
+
+
+def masked_jobs(jobs: Sequence[J]) -> list[J]:
+    """Return jobs whose constraints have masked names."""
+    changed = masked_constraints((job.id, job.task, job.constraints) for job in jobs)
+    return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
+
+
+def masked_locks(locks: Sequence[LockStats]) -> list[LockStats]:
+    """Return uniqueness keys with masked names."""
+    names = names_of([lock.message for lock in locks if not lock.of_batch and MASK not in lock.name])
+    return [replace(lock, name=names.get(lock.key, lock.name)) for lock in locks]
+
+
+def masked_limits(keys: Sequence[KeyStats]) -> list[KeyStats]:
+    """Return concurrency keys with masked names, judged by their first holder and their last parked job."""
+    unmasked = [key for key in keys if MASK not in key.name]
+    ids = [key.holders[0].message for key in unmasked if key.holders] + [key.highest for key in unmasked if key.highest]
+    names = names_of(ids)
+    return [replace(key, name=names.get(key.key, key.name)) for key in keys]
+
+
+def names_of(ids: Collection[int]) -> dict[str, str]:
+    """Return {stored key: masked name} for the keys of these jobs that contain a secret. Makes at most two queries."""
+    jobs = _columns(ids, "id", "task", "constraints")
+    texts = {id: text for id, _, text in jobs} | masked_constraints(jobs)
+    carried = [constraints.readable(text) for text in texts.values()]
+    return {part.key: part.name for one in carried for part in (one.unique, one.limit) if part and MASK in part.name}
+
+
+def _columns(ids: Collection[int], *columns: str) -> list[Any]:
+    if not ids:
+        return []
+    models: Sequence[Any] = JOB_MODELS
+    first, *rest = (model.objects.using(database()).filter(pk__in=ids).values_list(*columns) for model in models)
+    return list(first.union(*rest, all=True))
+
+
+def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
+    try:
+        return secrets_of(task, *decode(payload))
+    except InvalidPayload:
+        return None
+
+
+def _masked(part: Any, secrets: list[Any] | None) -> Any:
+    """Return a BoundKey or BoundLimit with a masked name; all of it is masked if the arguments could not be read."""
+    if part is None:
+        return None
+    name = part.name or part.key
+    masked = MASK if secrets is None else masked_key(name, secrets)
+    return part if masked == name else replace(part, name=masked)

@@ -1,0 +1,46 @@
+"""
+How the function of a task or handler can be called.
+
+Arguments are judged by the outermost callable, not by the function that its decorators wrap: a decorator may supply or
+consume arguments.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import lru_cache
+from typing import Any, Final
+
+from django_pgbus.exceptions import InvalidPayloadType
+from django_pgbus.reprs import shorten
+from django_pgbus.tasks import hints
+from django_pgbus.tasks.compat import AnyTask
+
+MOST_CACHED_NAMES: Final = 50  # Calls with more keyword arguments would make the cache large.
+
+
+def call_error(func: Callable[..., Any], positional: int, names: Collection[str] = ()) -> str | None:
+    """Return why `func` cannot be called with this many positional arguments and these keywords, or None if it can."""
+    if hasattr(func, "__wrapped__") and hasattr(func, "__signature__"):
+        return None  # functools.wraps() may have copied that signature from an inner function.
+    try:
+        inspect.signature(func, follow_wrapped=False).bind(*[None] * positional, **dict.fromkeys(names))
+    except TypeError as error:
+        return shorten(str(error), 200)
+    return None
+
+
+_cached_call_error = lru_cache(maxsize=1024)(call_error)
+
+
+def check_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+    """Raise InvalidPayloadType (a TypeError) if a worker could never call the task with these arguments."""
+    find = _cached_call_error if len(kwargs) <= MOST_CACHED_NAMES else call_error
+    if error := find(task.func, len(args) + bool(task.takes_context), tuple(kwargs)):
+        parameters = inspect.signature(task.func, follow_wrapped=False).parameters
+        unknown = [name for name in kwargs if name not in parameters]
+        message = f"{task.module_path}({', '.join(parameters)}) cannot be called with these arguments: {error}."
+        if task.takes_context:
+            message += " The worker passes `context`; leave it out."
+        raise InvalidPayloadType(message + hints.for_keywords(unknown), path="kwargs" if unknown else "args")

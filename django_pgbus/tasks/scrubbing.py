@@ -1,0 +1,170 @@
+"""
+Remove secrets from a text, such as a traceback, in time proportional to the size of both.
+
+A secret is found verbatim, escaped (repr, JSON, HTML, SQL) and encoded (URL, Base64, hexadecimal). A long secret is also
+found in fragments, because exceptions often quote only the beginning of a value.
+"""
+
+from __future__ import annotations
+
+import base64
+import html
+import json
+import re
+import string
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+from urllib.parse import quote, unquote, unquote_plus
+
+MASK: Final = "********"
+
+SHORTEST_SECRET: Final = 4  # Shorter strings would be replaced inside unrelated words.
+_SHORTEST_LINE: Final = 12  # of a multi-line secret, to be masked on its own
+_PIECE: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
+_URL_LAYERS: Final = 2  # a URL inside a query string is encoded twice
+
+_NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")
+_URL_ENCODED: Final = re.compile(r"(?<!\S)[^\s%+]*+[%+]\S*")
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/_-]{6,}+={0,2}")
+_HEX: Final = re.compile(r"[0-9A-Fa-f]{8,}")
+
+
+class Scrubber:
+    """A function that masks the strings and numbers inside `secrets` (JSON values) in any number of texts."""
+
+    def __init__(self, secrets: Iterable[Any]) -> None:
+        self._pieces: dict[str, tuple[str, int]] = {}  # piece: (the secret it is from, its offset there)
+        self._lengths: dict[str, set[int]] = {}  # first characters: the lengths of the pieces that begin so
+        for secret in dict.fromkeys(strings_in(list(secrets))):
+            for form in _forms(secret):
+                if len(form) >= SHORTEST_SECRET:
+                    self._index(form)
+
+    def __call__(self, text: str) -> str:
+        """Return the text with every secret masked."""
+        if not self._pieces:
+            return text
+        text = _URL_ENCODED.sub(self._mask_url, self._mask_verbatim(text))
+        return self._mask_binary(text)
+
+    def _index(self, form: str) -> None:
+        last = max(0, len(form) - _PIECE)
+        for offset in (*range(0, last, _PIECE), last):
+            piece = form[offset : offset + _PIECE]
+            self._pieces.setdefault(piece, (form, offset))
+            self._lengths.setdefault(piece[:SHORTEST_SECRET], set()).add(len(piece))
+
+    def _spans(self, text: str) -> Iterator[tuple[int, int]]:
+        """Yield (start, end) of the secrets and fragments in a text; they may overlap."""
+        lengths, pieces = self._lengths, self._pieces
+        resume = 0
+        for at in (at for at in range(len(text)) if text[at : at + SHORTEST_SECRET] in lengths):
+            if at < resume:
+                continue
+            candidates = (text[at : at + length] for length in lengths[text[at : at + SHORTEST_SECRET]])
+            piece = max((one for one in candidates if one in pieces), key=len, default="")
+            if not piece:
+                continue
+            form, offset = pieces[piece]
+            start, end = at, at + len(piece)
+            if len(form) > _PIECE:  # A fragment may begin and end in the middle of the neighbouring pieces.
+                before = text[max(0, at - _PIECE) : at][::-1], form[max(0, offset - _PIECE) : offset][::-1]
+                after = text[end : end + _PIECE], form[offset + _PIECE : offset + 2 * _PIECE]
+                start, end = start - _common_length(*before), end + _common_length(*after)
+            resume = end - _PIECE
+            yield start, end
+
+    def _contains(self, text: str) -> bool:
+        return next(self._spans(text), None) is not None
+
+    def _mask_verbatim(self, text: str) -> str:
+        parts: list[str] = []
+        done = 0
+        for start, end in sorted(self._spans(text)):
+            if start > done or not parts:
+                parts += (text[done:start], MASK)
+            done = max(done, end)
+        return "".join(parts) + text[done:]
+
+    def _mask_url(self, match: re.Match[str]) -> str:
+        """Decode the word rather than encode the secret: libraries differ in which characters they escape."""
+        for decode in (unquote, unquote_plus):
+            word = match[0]
+            for _ in range(_URL_LAYERS):
+                if word == (word := decode(word)):
+                    break
+                if (masked := self._mask_binary(self._mask_verbatim(word))) != word:
+                    rest = quote(masked, safe=string.punctuation, errors="backslashreplace")
+                    return self._mask_remaining(rest)
+        return match[0]
+
+    def _mask_remaining(self, word: str) -> str:
+        """Mask a whole word if it holds further secrets in another encoding."""
+        once = unquote_plus(word)
+        return MASK if any(map(self._contains, (once, unquote(unquote(word)), unquote_plus(once)))) else word
+
+    def _mask_binary(self, text: str) -> str:
+        def mask(match: re.Match[str]) -> str:
+            decoded = b"\x00".join(_decodings(match[0])).decode("utf-8", "replace")
+            return MASK if self._contains(decoded) else match[0]
+
+        return _BASE64.sub(mask, text)
+
+
+def strings_in(value: Any) -> Iterator[str]:
+    """Yield the strings and numbers inside a JSON value, as strings. Keys are names, not secrets."""
+    pending = [value]
+    while pending:
+        match one := pending.pop():
+            case dict():
+                pending += one.values()
+            case list() | tuple():
+                pending += one
+            case bool() | None:
+                pass
+            case _:
+                yield one if isinstance(one, str) else str(one)
+
+
+def _common_length(left: str, right: str) -> int:
+    """Return how many leading characters two strings share."""
+    if left == right:
+        return len(left)
+    return next((at for at, (a, b) in enumerate(zip(left, right, strict=False)) if a != b), min(len(left), len(right)))
+
+
+def _forms(secret: str) -> set[str]:
+    """Return a secret as it is, and as programs escape it."""
+    forms = {secret, secret.strip()}
+    if _NEEDS_ESCAPING.search(repr(secret)[1:-1]):
+        forms = {form for text in forms for form in _escaped(text)}
+        # Tracebacks of exception groups indent each line of a message.
+        forms.update(line for line in map(str.strip, secret.splitlines()) if len(line) >= _SHORTEST_LINE)
+    return forms
+
+
+def _escaped(text: str) -> tuple[str, ...]:
+    in_html = html.escape(text)
+    return (
+        text,
+        repr(text)[1:-1],
+        repr(text + '"')[1:-2],  # inside a longer string that contains both kinds of quotes
+        ascii(text)[1:-1],
+        repr(text.encode("utf-8", "backslashreplace"))[2:-1],
+        json.dumps(text)[1:-1],
+        json.dumps(text, ensure_ascii=False)[1:-1],
+        text.replace("'", "''"),
+        in_html,
+        in_html.replace("&#x27;", "&#39;").replace("&quot;", "&#34;"),  # Jinja
+    )
+
+
+def _decodings(word: str) -> Iterator[bytes]:
+    """Yield what a word may mean as Base64 or hexadecimal, wherever in it the encoded part begins."""
+    digits = word.rstrip("=")
+    for skipped in range(4):
+        rest = digits[skipped:]
+        yield base64.urlsafe_b64decode(rest + "A" * (-len(rest) % 4))  # accepts the standard alphabet too
+    for run in _HEX.findall(digits):
+        for rest in (run, run[1:]):
+            yield bytes.fromhex(rest[: len(rest) // 2 * 2])

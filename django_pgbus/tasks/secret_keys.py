@@ -1,0 +1,96 @@
+"""
+Uniqueness and concurrency keys that contain a sensitive argument.
+
+Such a key is stored unchanged, so that jobs from every release compete for the same lock. People see its masked name.
+Links and tool answers carry a reference, which only a process with the project's SECRET_KEY can turn back into the key.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+from collections.abc import Iterable
+from typing import Any, Final
+
+from django.utils.crypto import constant_time_compare, salted_hmac
+
+from django_pgbus.postgres.keys import StoredKey
+from django_pgbus.tasks.scrubbing import MASK, SHORTEST_SECRET, Scrubber, strings_in
+
+PREFIX: Final = "masked:"
+_FRAGMENT: Final = 8  # characters of a secret that count as a part of it, as in token[:8]
+_TAG_BYTES: Final = 16
+_WORD: Final = re.compile(r"[^\W_]+")
+
+# Paths of the tasks declared in this process that have both sensitive arguments and a key function.
+declaring_tasks: set[str] = set()
+
+
+def masked_key(key: str, secrets: Iterable[Any]) -> str:
+    """Return a key without the secrets and fragments of secrets in it, in upper or lower case."""
+    values = list(strings_in(list(secrets)))
+    if not values:
+        return key
+    folded, known = _fold(key), {_fold(value).strip() for value in values}
+    haystack = "\x00".join(known)
+    hidden: set[int] = set()
+    for at in range(len(key) - _FRAGMENT + 1):
+        if folded[at : at + _FRAGMENT] in haystack:
+            hidden.update(range(at, at + _FRAGMENT))
+    for length in range(SHORTEST_SECRET, _FRAGMENT):
+        for at in range(len(key) - length + 1):
+            if folded[at : at + length] in known:
+                hidden.update(range(at, at + length))
+    for word in _WORD.finditer(folded):  # A very short secret counts only as a word of its own.
+        if word[0] in known:
+            hidden.update(range(*word.span()))
+    if not hidden:
+        return Scrubber(values)(key)  # It may be encoded.
+    masked = "".join(one if at not in hidden else "" if at - 1 in hidden else MASK for at, one in enumerate(key))
+    return Scrubber(values)(masked)
+
+
+def _fold(text: str) -> str:
+    """Return the text in lower case, with its length unchanged."""
+    return text.replace("\u0130", "i").lower()
+
+
+def reference(key: str, name: str) -> str:
+    """Return what links and tools use for a stored key: the key itself, unless its `name` is masked."""
+    return _encrypt(key) if MASK in name else key
+
+
+def for_log(key: str) -> str:
+    """Return a stored key for a log line that knows no job, and so cannot tell whether the key contains a secret."""
+    return _encrypt(key) if declaring_tasks else key
+
+
+def resolve(text: str) -> str:
+    """Return the stored key that a reference stands for, and any other text unchanged."""
+    if not text.startswith(PREFIX):
+        return text
+    try:
+        raw = base64.b64decode(text.removeprefix(PREFIX) + "==", altchars=b"-_")
+    except ValueError:
+        return text
+    tag = raw[:_TAG_BYTES]
+    plain = _xor(raw[_TAG_BYTES:], tag)
+    return StoredKey(plain.rstrip(b"\x00").decode()) if constant_time_compare(tag, _tag(plain)) else text
+
+
+def _encrypt(key: str) -> str:
+    """Encrypt deterministically (SIV): the HMAC of the key authenticates it and selects the key stream."""
+    plain = key.encode()
+    plain += b"\x00" * (-len(plain) % 32)  # hides the exact length; keys contain no NUL
+    tag = _tag(plain)
+    return PREFIX + base64.urlsafe_b64encode(tag + _xor(plain, tag)).decode().rstrip("=")
+
+
+def _tag(plain: bytes) -> bytes:
+    return salted_hmac("django_pgbus.secret_keys.tag", plain, algorithm="sha256").digest()[:_TAG_BYTES]
+
+
+def _xor(data: bytes, tag: bytes) -> bytes:
+    seed = salted_hmac("django_pgbus.secret_keys.stream", tag, algorithm="sha256").digest()
+    return bytes(a ^ b for a, b in zip(data, hashlib.shake_256(seed).digest(len(data)), strict=True))

@@ -1,0 +1,115 @@
+"""A key that contains a sensitive argument is masked wherever people read it, and keeps working as a lock."""
+
+from __future__ import annotations
+
+import json
+from unittest import mock
+
+import pytest
+from django.contrib.admin.models import LogEntry
+from django.urls import reverse
+
+from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Limit, Unique, task
+from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
+from django_pgbus.tasks import constraints, secret_keys
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.sensitive import masked_entry_key
+from tests.admin.crawling import crawl
+from tests.line import COMMITTED, claim_one, give_up
+from tests.observability.mcp.asking import ask
+
+TOKEN = "s3cr3t-t0ken"
+
+
+@task(sensitive=("token",), limit=Limit(to=1, key=lambda token: f"api-{token}"))
+def limited(token): ...
+
+
+@task(sensitive=("token",), limit=Limit(to=1, key=lambda token: f"api-{token}", on_conflict="raise"))
+def refusing(token): ...
+
+
+@task(sensitive=("token",), unique=Unique(key=lambda token: f"once-{token}"))
+def unique(token): ...
+
+
+def as_version_0_1_0():
+    """That version stored no masked names."""
+    return mock.patch.object(constraints, "secrets_of", return_value=[])
+
+
+@pytest.mark.django_db(transaction=True)
+def test_jobs_without_masked_names_are_masked_and_share_locks_with_new_ones(admin_client):
+    with as_version_0_1_0():
+        dead = unique.enqueue(TOKEN)
+        give_up(claim_one())
+        jobs = [dead, unique.enqueue(TOKEN), limited.enqueue(TOKEN), limited.enqueue(TOKEN)]
+    jobs.append(limited.enqueue(TOKEN))
+    assert (Slot.objects.count(), BlockedExecution.objects.count()) == (1, 2)
+    with pytest.raises(JobNotUnique):
+        unique.enqueue(TOKEN)
+
+    answers = [ask(tool) for tool in ("pgbus_locks", "pgbus_concurrency", "pgbus_jobs", "pgbus_dead_letters")]
+    answers += [ask(tool, id=job.id) for tool in ("pgbus_job", "pgbus_why") for job in jobs]
+    assert TOKEN not in json.dumps(answers)
+    (lock,), (limit,) = answers[0]["locks"], answers[1]["keys"]
+    assert (lock["key"], limit["key"]) == (f"once-{MASK}", f"api-{MASK}")
+    assert len(ask("pgbus_locks", key=lock["stored_key"])["locks"]) == 1
+    assert len(ask("pgbus_concurrency", key=limit["stored_key"])["keys"]) == 1
+
+    pages = crawl(admin_client, "semaphore", "blockedexecution", "deadletter", "message")
+    assert [address for address, text in pages.items() if TOKEN in address + text] == []
+    assert all(MASK in text for address, text in pages.items() if "masked%3A" in address)
+
+    redrive = reverse("admin:pgbus_deadletter_redrive", args=[dead.id])
+    told = admin_client.post(redrive, {"post": "yes"}, follow=True).content.decode()
+    assert f"once-{MASK}" in told
+    assert TOKEN not in told
+    for action in ("discard_parked", "release", "discard_lock"):
+        (address,) = (address for address in pages if f"/{action}/?" in address)
+        admin_client.post(address, {"post": "yes", "up_to": jobs[-1].id})
+    assert [model.objects.count() for model in (BlockedExecution, Slot, UniquenessKey)] == [0, 0, 0]
+    assert LogEntry.objects.exists()
+    assert TOKEN not in str(list(LogEntry.objects.values()))
+
+
+@COMMITTED
+@pytest.mark.parametrize(
+    ("target", "error", "prefix"), [(unique, JobNotUnique, "once"), (refusing, ConcurrencyLimitExceeded, "api")]
+)
+def test_the_message_of_a_refusal_is_masked_and_its_attribute_is_not(target, error, prefix):
+    target.enqueue(TOKEN)
+    with pytest.raises(error) as raised:
+        target.enqueue(TOKEN)
+    assert TOKEN not in repr(raised.value)
+    assert raised.value.key == f"{prefix}-{TOKEN}"
+
+
+@pytest.mark.parametrize(
+    ("key", "secret", "shown"),
+    [
+        ("order-42", TOKEN, "order-42"),
+        ("mail:ann@example.com", "Ann@Example.com ", f"mail:{MASK}"),
+        (f"api:{TOKEN[:8]}:42", TOKEN, f"api:{MASK}:42"),
+        ("card:123:1234", 123, f"card:{MASK}:1234"),
+        ("user:anna", {"name": "anna"}, f"user:{MASK}"),
+        ("q:a%2Fb%2Fc", "a/b/c", f"q:{MASK}"),
+    ],
+)
+def test_masked_key(key, secret, shown):
+    assert secret_keys.masked_key(key, [secret]) == shown
+
+
+def test_the_key_of_a_stream_entry_is_masked():
+    assert masked_entry_key(f"api-{TOKEN}", json.dumps({"token": TOKEN}), ("token",)) == f"api-{MASK}"
+    assert masked_entry_key(f"api-{TOKEN}", None, ("token",)) == MASK
+    assert masked_entry_key("order-1", None, ()) == "order-1"
+
+
+def test_only_an_intact_reference_of_this_project_resolves(settings):
+    reference = secret_keys.reference("ключ-1", MASK)
+    assert secret_keys.resolve(reference) == "ключ-1"
+    for text in (reference[:-4], reference + "AAAA", "masked:", "masked:é", "masked:a", "order-1"):
+        assert secret_keys.resolve(text) == text
+    settings.SECRET_KEY = "another"
+    assert secret_keys.resolve(reference) == reference
