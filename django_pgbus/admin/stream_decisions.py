@@ -21,7 +21,7 @@ from django_pgbus.admin import stream_words, words
 from django_pgbus.admin.key_decisions import KeyDecision, Log, Told
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
-from django_pgbus.streams import groups, stats
+from django_pgbus.streams import groups, retention_lock, stats
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
@@ -173,6 +173,7 @@ class Override(StreamDecision):
                 .filter(pk=found.id, drops_unhandled=not drops)
                 .update(drops_unhandled=drops)
             ):
+                retention_lock.keep_entries(found.id)
                 log_about(log, found, text)
         yield text, messages.SUCCESS
 
