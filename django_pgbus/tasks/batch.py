@@ -31,7 +31,7 @@ from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import batch_ends, batch_hooks, lifecycle, outcomes, refusals, results
 from django_pgbus.tasks.batch_ends import EVENTS, Callback, NewBatch
-from django_pgbus.tasks.blocks import Block, Kept, current, open_block
+from django_pgbus.tasks.blocks import Block, Kept, check_ids, current, open_block
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
 from django_pgbus.tasks.lookup import checked_path
@@ -302,6 +302,7 @@ class Batch:
                 for one in kept:
                     results.drop(one.result, self.refused)
                 return
+            check_ids(kept)
             for _, group in groupby(kept, key=lambda one: one.work.due):
                 mine = list(group)
                 entered = lifecycle.enter([replace(one.work, batch=self.id) for one in mine])

@@ -21,7 +21,7 @@ from django_pgbus.exceptions import BatchError, BatchFinished, JobNotUnique
 from django_pgbus.tasks import batch_ends, outcomes, results
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.payload import Payload
-from django_pgbus.tasks.sql import GIVE_IDS
+from django_pgbus.tasks.sql import GIVE_IDS, SERVER
 
 if TYPE_CHECKING:
     from django_pgbus.tasks.batch import Batch
@@ -36,6 +36,16 @@ class Kept:
     work: outcomes.NewWork
     result: AnyTaskResult
     sender: type
+    server: str  # that issued its id
+
+
+def check_ids(kept: Sequence[Kept]) -> None:
+    """Raise BatchError if the ids come from another server: after a failover, other jobs can get the same ones."""
+    if kept and {one.server for one in kept} != {SERVER.row().server}:
+        raise BatchError(
+            "The database server was restarted or replaced while this batch was being filled, so the ids of its jobs "
+            "may be issued again. Nothing was stored; create the batch again."
+        )
 
 
 class Block:
@@ -135,9 +145,9 @@ class Block:
     ) -> list[AnyTaskResult] | None:
         """Keep members until the end and return their results, which have their ids already; None if it has ended."""
         made = []
-        for work, given, (id, at) in zip(works, arguments, GIVE_IDS.tuples(count=len(works)), strict=True):
+        for work, given, (id, at, server) in zip(works, arguments, GIVE_IDS.tuples(count=len(works)), strict=True):
             result = results.fresh(task, outcomes.Enqueued(id, at), given, alias)
-            made.append(Kept(work=replace(work, id=id), result=result, sender=sender))
+            made.append(Kept(work=replace(work, id=id), result=result, sender=sender, server=server))
         with self._lock:
             if self.ended:
                 return None

@@ -137,8 +137,18 @@ ENTER = Statement(
 # For tasks that are stored later, in one go: whoever enqueues has their results already.
 GIVE_IDS = Statement(
     sql="""
-    SELECT nextval('pgbus_task_id') AS id, statement_timestamp() AS at
+    SELECT nextval('pgbus_task_id') AS id, statement_timestamp() AS at,
+           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
     FROM generate_series(1, %(count)s::int)
+    """
+)
+
+# Changes whenever commits may have been lost; see queues/sql.py.
+SERVER = Statement(
+    sql="""
+    SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
     """
 )
 
