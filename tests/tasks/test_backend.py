@@ -139,7 +139,7 @@ def test_a_receiver_that_raises_reaches_the_caller():
 
 
 def test_every_kind_of_task_can_be_enqueued():
-    for one, count in ((add, 1), (aadd, 2), (login, 2), (import_order, 1), (Shop.close, 1), (stock(), 0)):
+    for one, count in ((add, 1), (aadd, 2), (login, 2), (import_order, 1), (Shop.close, 1), (stock(), 1)):
         assert one.enqueue(*["a"] * count).status == TaskResultStatus.READY
     assert Message.objects.count() == 6
 
