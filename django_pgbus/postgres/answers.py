@@ -124,7 +124,8 @@ class AnswerWatch:
     def _ask_server(self, *, terminate: bool) -> _Server:
         if self._params is None:
             return _Server.NOT_WORKING
-        params = {**self._params, "connect_timeout": CONNECT_TIMEOUT, "prepare_threshold": None, "autocommit": True}
+        params = dict(self._params)
+        params.update(connect_timeout=CONNECT_TIMEOUT, prepare_threshold=None, autocommit=True)
         for of_django in ("context", "cursor_factory"):
             params.pop(of_django, None)
         try:

@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING
 
 from django_pgbus import signals
+from django_pgbus.postgres.answers import NoAnswer
 
 if TYPE_CHECKING:
     from django_pgbus.worker.loop import Loop
@@ -24,10 +25,12 @@ class Outage:
         """
         Take note that this loop has lost its connection, and announce the outage if it is the first.
 
-        A connection that is older than the last outage was lost in it, though it is only used again now.
+        A connection that is older than the last outage was lost in it, though it is only used again now. One that
+        gave no answer is announced all the same, since it has held up its loop.
         """
         with self._lock:
-            if not self._without and loop.connected_since < self._since:
+            unanswered = isinstance(error.__cause__ or error, NoAnswer)
+            if not self._without and loop.connected_since < self._since and not unanswered:
                 return
             first = not self._without
             self._without.add(loop)

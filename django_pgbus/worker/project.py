@@ -79,7 +79,7 @@ def _entry_point() -> tuple[str | None, str | None]:
 
 def _set_in_code() -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the settings from `settings.configure()`, and those from `override_settings()`."""
-    layers = [settings._wrapped]
+    layers: list[Any] = [vars(settings)["_wrapped"]]
     while isinstance(layers[-1], UserSettingsHolder):
         layers.append(layers[-1].default_settings)
     base = layers.pop()
@@ -93,8 +93,8 @@ def _set_in_code() -> tuple[dict[str, Any], dict[str, Any]]:
 
 def _test_mail() -> dict[str, Any]:
     """Return the settings with which Django's test runner keeps mail from being sent."""
-    if django.VERSION >= (6, 1) and hasattr(settings, "MAILERS"):
-        return {"MAILERS": {alias: {"BACKEND": MEMORY_MAIL} for alias in settings.MAILERS}}
+    if django.VERSION >= (6, 1) and (mailers := getattr(settings, "MAILERS", None)) is not None:
+        return {"MAILERS": {alias: {"BACKEND": MEMORY_MAIL} for alias in mailers}}
     return {"EMAIL_BACKEND": MEMORY_MAIL}
 
 

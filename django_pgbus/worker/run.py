@@ -11,7 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, OperationalError
 
 from django_pgbus.postgres.retrying import is_refusal
-from django_pgbus.worker import autoreload, project, under_test
+from django_pgbus.worker import autoreload, console, project, under_test
 from django_pgbus.worker.health import HealthServer
 from django_pgbus.worker.plan import WorkerPlan
 from django_pgbus.worker.readiness import missing_privileges, wait_for_migrations
@@ -36,6 +36,7 @@ def work(plan: WorkerPlan) -> int:
         described = None if plan.process.reload else project.describe(from_command_line=plan.from_command_line)
     except ImproperlyConfigured as error:
         raise CannotStart(str(error)) from error
+    console.announce_start(plan)
     if plan.process.reload:
         return autoreload.work(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=described))

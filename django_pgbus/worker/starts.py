@@ -38,8 +38,9 @@ class Starts:
     """
     Decides when failed starts end the worker.
 
-    An exception ends it at once if no process has ever started. Otherwise, and for a crash without an exception, it takes
-    `MOST_FAILED_STARTS` in a row. Code that queries the database on import is retried for as long as that is away.
+    An exception ends it at once if no process has ever started, and otherwise after `MOST_FAILED_STARTS` in a row. So many
+    crashes without an exception end it only if no process has ever started: later on, somebody may be killing them.
+    Code that queries the database on import is retried for as long as the database is away.
     """
 
     def __init__(self, give_up: Callable[[], Any]) -> None:
@@ -52,9 +53,10 @@ class Starts:
         """Take note of a process that ended without being asked to; `others` are those that still run."""
         self._one_started |= any(map(_has_started, [ledger, *others]))
         error = ledger.start_error and StartError(*ledger.start_error)
+        may_pass = error.database_is_away if error else self._one_started
         if _has_started(ledger):
             del self._failed[name]
-        elif not (error and error.database_is_away):
+        elif not may_pass:
             self._failed[name] += 1
             if self._failed[name] >= MOST_FAILED_STARTS or (error and not self._one_started):
                 cause = error.cause if error else f"it ended with exit code {code} before its first heartbeat."

@@ -53,7 +53,7 @@ def check_test_can_start_worker() -> None:
 
 def _require_test_databases(real: Collection[str]) -> None:
     for alias in (database(), get_settings().LISTEN_DATABASE):
-        if alias in real:
+        if alias is not None and alias in real:
             raise ImproperlyConfigured(_no_test_database(alias))
 
 

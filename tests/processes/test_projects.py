@@ -1,0 +1,181 @@
+"""Worker processes set up Django as the program that started them did, or the worker fails with the cause."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import textwrap
+
+import django
+import pytest
+from django.db import connection
+
+from tests.processes.harness import ROOT, described
+
+pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+
+SETTINGS = """
+SECRET_KEY = "only for tests"
+USE_TZ = True
+INSTALLED_APPS = {apps!r}
+DATABASES = {{"default": {database!r}}}
+TASKS = {{"default": {{"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}}}
+GREETING = "from the module"
+"""
+JOBS = """
+import json
+from django.conf import settings
+from django.core import mail
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
+from django_pgbus import task
+
+@task
+def report():
+    names = {}
+    for alias in connections:
+        try:
+            connections[alias].ensure_connection()
+            names[alias] = connections[alias].connection.info.dbname
+        except ImproperlyConfigured:
+            names[alias] = None
+    with open("reports", "a") as file:
+        print(json.dumps({"greeting": settings.GREETING, "databases": names, "mail": settings.EMAIL_BACKEND}), file=file)
+"""
+MANAGE = """
+import os, sys
+def main():
+    {prepare}
+    from django.core.management import call_command, execute_from_command_line
+    {run}
+if __name__ == "__main__":
+    main()
+"""
+MODULE = "os.environ['DJANGO_SETTINGS_MODULE'] = 'config'"
+CONFIGURE = (
+    "import config; from django.conf import settings; "
+    "settings.configure(**{name: value for name, value in vars(config).items() if name.isupper()} | {'GREETING': 'set'})"
+)
+
+
+class Project:
+    def __init__(self, folder):
+        self.folder = folder
+        self.database = described(connection.settings_dict, {})
+        self.write("jobs.py", JOBS)
+        self.configure()
+
+    def write(self, name, text):
+        (self.folder / name).parent.mkdir(exist_ok=True)
+        (self.folder / name).write_text(textwrap.dedent(text))
+
+    def configure(self, more="", *, name="config.py", prepare=MODULE, run="execute_from_command_line(sys.argv)"):
+        apps = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
+        self.write(name, SETTINGS.format(apps=apps, database=self.database) + textwrap.dedent(more))
+        self.write("manage.py", MANAGE.format(prepare=prepare, run=run))
+
+    def enqueue(self, monkeypatch):
+        monkeypatch.syspath_prepend(self.folder)
+        try:
+            __import__("jobs").report.enqueue()
+        finally:
+            del sys.modules["jobs"]
+
+    def manage(self, *arguments):
+        environment = {name: text for name, text in os.environ.items() if name != "DJANGO_SETTINGS_MODULE"}
+        return subprocess.run(
+            [sys.executable, "manage.py", *arguments],
+            cwd=self.folder,
+            env={**environment, "PYTHONPATH": str(ROOT)},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+
+    def reports(self, *arguments):
+        done = self.manage(*arguments)
+        assert done.returncode == 0, done.stderr
+        return [json.loads(line) for line in (self.folder / "reports").read_text().splitlines()]
+
+
+@pytest.fixture
+def project(tmp_path):
+    return Project(tmp_path)
+
+
+def test_settings_that_need_a_hook_of_manage_py(project, monkeypatch):
+    project.configure("import sys; GREETING = sys.hook", prepare=f"{MODULE}; sys.hook = 'hooked'")
+    project.enqueue(monkeypatch)
+    assert [report["greeting"] for report in project.reports("runworker", "--burst")] == ["hooked"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "run", ["execute_from_command_line(sys.argv)", "import django; django.setup(); call_command(*sys.argv[1:])"]
+)
+def test_settings_that_are_configured_in_code(project, monkeypatch, run):
+    project.configure(prepare=CONFIGURE, run=run)
+    project.enqueue(monkeypatch)
+    assert [report["greeting"] for report in project.reports("runworker", "--burst")] == ["set"]
+
+
+@pytest.mark.slow
+def test_settings_and_pythonpath_options(project, monkeypatch):
+    project.configure("GREETING = 'elsewhere'", name="elsewhere/chosen.py")
+    project.enqueue(monkeypatch)
+    reports = project.reports("runworker", "--burst", "--settings", "chosen", "--pythonpath", "elsewhere")
+    assert [report["greeting"] for report in reports] == ["elsewhere"]
+
+
+def test_a_broken_import_in_the_worker_process_ends_the_worker_with_its_cause(project):
+    project.configure("INSTALLED_APPS += ['broken']")
+    project.write(
+        "broken/__init__.py", "import multiprocessing\nif multiprocessing.parent_process(): import is_missing"
+    )
+    done = project.manage("runworker")
+    assert done.returncode == 1
+    assert "is_missing" in done.stderr.splitlines()[-1]
+
+
+TESTS = """
+import subprocess, sys
+from django.core.management import call_command
+from django.test import TransactionTestCase, override_settings
+import jobs
+
+class First(TransactionTestCase):
+    @override_settings(GREETING="overridden")
+    def test_in_this_process(self):
+        jobs.report.enqueue()
+        call_command("runworker", burst=True)
+
+class Second(TransactionTestCase):
+    def test_subprocess(self):
+        jobs.report.enqueue()
+        {second}
+"""
+
+
+@pytest.mark.needs_session("it creates a database")
+def test_a_worker_that_a_test_starts_uses_only_test_databases(project, monkeypatch):
+    project.configure("DATABASES['unused'] = dict(DATABASES['default'], NAME='postgres')")
+    second = "subprocess.run([sys.executable, 'manage.py', 'runworker', '--burst'], check=True)"
+    project.write("tests_of_it.py", TESTS.format(second=second))
+    project.enqueue(monkeypatch)  # For that project, this is a job in the real database.
+
+    reports = project.reports("test", "--noinput", "tests_of_it")
+
+    assert [report.pop("greeting") for report in reports] == ["overridden", "from the module"]
+    databases = {"default": f"test_{project.database['NAME']}", "unused": None}
+    assert reports == [{"databases": databases, "mail": "django.core.mail.backends.locmem.EmailBackend"}] * 2
+
+
+@pytest.mark.slow
+@pytest.mark.needs_session("it creates databases")
+def test_parallel_tests_start_workers_on_their_own_databases(project):
+    project.write("tests_of_it.py", TESTS.format(second="call_command('runworker', burst=True)"))
+    reports = project.reports("test", "--noinput", "--parallel", "2", "tests_of_it")
+    assert [report["databases"]["default"][:-1] for report in reports] == [f"test_{project.database['NAME']}_"] * 2
