@@ -22,6 +22,7 @@ from django_pgbus.concurrency import parked, slots
 from django_pgbus.concurrency.parked import Park
 from django_pgbus.concurrency.slots import Seen
 from django_pgbus.conf import database, get_settings
+from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.idempotency import claims
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import hook_of
@@ -32,7 +33,7 @@ from django_pgbus.postgres.patience import all_or_each, wait_at_most
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Delivery, Level, Token, token_arrays
-from django_pgbus.tasks import batch_ends, constraints, event_claims
+from django_pgbus.tasks import batch_ends, constraints, event_claims, final_failure
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.entrance import Entrance, Entrant
 from django_pgbus.tasks.outcomes import (
@@ -1013,7 +1014,10 @@ def fail_timed_out(
     signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
     if row.attempts >= max_attempts:
         gave_up = GaveUp(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
-        return gave_up if give_up([gave_up], 0.0).get(id) is False else None
+        if give_up([gave_up], 0.0).get(id) is not False:
+            return None
+        final_failure.announce(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
+        return gave_up
     delay = backoff.default_delay(row.attempts)
     put = PutOff(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
     return put if put_off([put], 0.0).get(id) is False else None

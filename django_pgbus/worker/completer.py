@@ -12,7 +12,7 @@ from django_pgbus.insights.recording import Verdict
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import final_failure, lifecycle, unstorable
 from django_pgbus.tasks.executor import HandBack, Outcome, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.worker.connected import ConnectedLoop
@@ -23,6 +23,7 @@ COLLECT: Final = 0.003  # seconds
 FULL: Final = 100  # outcomes that are not kept waiting
 BATCH: Final = 500
 BEHIND: Final = 2 * BATCH  # outcomes that wait; all of their jobs run again if the process dies
+TRIES: Final = 20  # of a write that times out or finds no space, before a smaller substitute is tried
 
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
 Otherwise = MutableMapping[Delivery, Verdict | None]  # what an outcome came to, where it is not what it says
@@ -40,6 +41,7 @@ class Completer(ConnectedLoop):
         self._reporter = reporter
         self._settled = settled
         self._first = 0.0
+        self._tries = 0
         self._counter = Counter(beat)
         self.done = 0
         self.failed = 0
@@ -79,14 +81,14 @@ class Completer(ConnectedLoop):
         try:
             self._settle(batch)
         except Exception as error:
-            if self.is_loss(error):
+            if self.is_loss(error) or unstorable.is_temporary(error):
                 self._outcomes.extendleft(reversed(batch))  # Settling again is harmless: the delivery is named.
             else:
                 self._held.drop(outcome.delivery for outcome in batch)  # Let their leases lapse.
             raise
         finally:
             self._busy = False
-        self._first = time.monotonic()
+        self._first, self._tries = time.monotonic(), 0
         if self._outcomes and self._counter.hurries:  # The one write that is waited for is to count these too.
             return 0.0
         wait = self._counter.write_if_due()
@@ -188,12 +190,34 @@ class Completer(ConnectedLoop):
             except Exception as error:
                 if self.is_loss(error):
                     raise
-                # Its lease lapses and it is run again: better than to stop everything behind it.
-                signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
-                written[outcome.delivery.id] = False
-                otherwise[outcome.delivery] = None
+                if unstorable.is_temporary(error) and self._tries < TRIES:
+                    self._tries += 1
+                    raise
+                written.update(self._write_substitute(outcome, error, otherwise))
             else:
                 written.update(one if isinstance(one, dict) else dict.fromkeys(one, False))
+        return written
+
+    def _write_substitute(self, outcome: O, refusal: Exception, otherwise: Otherwise) -> dict[int, bool]:
+        """Settle a run whose outcome the database refuses. If its lease expired instead, its work would be repeated."""
+        instead = unstorable.substitute(outcome, refusal)
+        try:
+            if isinstance(instead, PutOff):
+                written = lifecycle.put_off([instead], time.monotonic())
+            else:
+                written = lifecycle.give_up([instead], time.monotonic())
+        except Exception as error:
+            if self.is_loss(error) or unstorable.is_temporary(error):
+                raise
+            # Nothing about this job can be written. Let its lease expire, so that it does not block the others.
+            signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
+            otherwise[outcome.delivery] = None
+            return {outcome.delivery.id: False}
+        if isinstance(outcome, Success) and outcome.delivery.id in written:
+            discarded = written[outcome.delivery.id]
+            otherwise[outcome.delivery] = Verdict.FAILED if discarded else Verdict.DEAD
+            if not discarded:
+                final_failure.announce(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
         return written
 
     def _say_superseded(self, delivery: Delivery) -> None:

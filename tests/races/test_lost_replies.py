@@ -186,18 +186,16 @@ def test_a_repeated_hand_back_changes_nothing():
 
 
 def test_one_bad_row_never_fails_its_neighbours(completer, superseded):
-    """PostgreSQL refuses the batch because of it; the others are written one by one, it is run again later."""
+    """PostgreSQL refuses the batch because of it; the others are written one by one, and it gets a substitute."""
     ids = put(5)
     good, bad, put_off, bad_too, dead = claim()
     completer.settle(
         success(good), success(bad, result="not json"), retry(put_off), retry(bad_too, error="{"), death(dead)
     )
-    assert [state(id) for id in ids] == ["succeeded", "running", "delayed", "running", "dead"]
-    assert len(completer.held) == 0, "the leases of the bad ones lapse"
+    assert [state(id) for id in ids] == ["succeeded", "dead", "delayed", "delayed", "dead"]
+    assert len(completer.held) == 0
     assert superseded == []
-    assert completer.counted() == {"succeeded": 1, "failed": 1, "dead": 1}, "what is run again is counted then"
-    lapse(bad.id, bad_too.id)
-    assert sorted(release(bad.id, bad_too.id)) == sorted([bad.id, bad_too.id])
+    assert completer.counted() == {"succeeded": 1, "failed": 2, "dead": 2}
 
 
 def test_a_hand_back_that_fails_is_no_reason_to_forget_the_others(completer, monkeypatch):
