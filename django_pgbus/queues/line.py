@@ -137,30 +137,13 @@ class Line:
             ) = row
             level = names[(queue, priority, suspect)]  # type: ignore[index]
             self.floors[level].note_claimed(began, position)
+            # In the order of the fields: passing them by name costs a microsecond per job.
             claimed.append(
                 Delivery(
-                    position=position,
-                    id=id,
-                    level=level,
-                    delivery=delivery,
-                    attempts=attempts,
-                    task=task,
-                    backend=backend,
-                    payload=payload,
-                    errors=errors,
-                    enqueued_at=moment(at),
-                    confirmed_at=began,
-                    claimed_at=claimed_at,
-                    lease=lease,
-                    constraints=constraints,
-                    batch=batch,
-                    event=event,
-                    topic=topic,
-                    server=server,
-                    ready_at=began - waited,
-                    started=suspect,
+                    position, id, level, delivery, attempts, task, backend, payload, errors, moment(at), began,
+                    claimed_at, lease, constraints, batch, event, topic, server, began - waited, suspect,
                 )
-            )
+            )  # fmt: skip
         if len(claimed) > 1:
             rank = {level: n for n, level in enumerate(levels)}
             claimed.sort(key=lambda d: (rank[d.level], d.position))  # RETURNING comes in the order of pages.

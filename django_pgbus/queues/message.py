@@ -23,7 +23,7 @@ class Level(NamedTuple):
     suspect: bool = False
 
 
-@dataclass(slots=True, kw_only=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Delivery:
     """
     One claim of a message by this process.
