@@ -19,6 +19,8 @@ FUNCTIONS: Final = (
     "pg_postmaster_start_time",
     "pg_relation_filenode",
     "pg_sequence_last_value",
+    "pg_stat_get_bgwriter_stat_reset_time",
+    "pg_terminate_backend",
     "pg_try_advisory_lock",
     "pg_try_advisory_xact_lock",
     "pgbus_attach_partition",
