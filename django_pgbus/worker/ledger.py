@@ -7,7 +7,9 @@ Called for every job, so it is sets and dicts of plain values; rows are made onl
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
+
+SHORT_CLAIM: Final = 3  # fields: id, delivery, suspect
 
 
 class Holding(NamedTuple):
@@ -97,8 +99,12 @@ class Ledger:
         ]
 
     def _claimed(self, claims: Iterable[tuple[Any, ...]]) -> None:
+        shared: tuple[Any, ...] = ()  # A short claim has the `claimed_at` of the one before it.
         for claim in claims:
-            self._claims[claim[0]] = claim
+            if len(claim) > SHORT_CLAIM:
+                self._claims[claim[0]], shared = claim, (claim[SHORT_CLAIM],)
+            else:
+                self._claims[claim[0]] = claim + shared
             self._started.discard(claim[0])
 
     def _start(self, ids: list[int]) -> None:

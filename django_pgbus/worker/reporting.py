@@ -29,10 +29,14 @@ class Reporter(Loop):
 
     def claimed(self, deliveries: Iterable[Delivery]) -> None:
         """Report claims, before anything of them runs."""
-        claims = [
-            (d.id, d.delivery, d.level.suspect, d.claimed_at, None if d.constraints is None else _constraint(d))
-            for d in deliveries
-        ]
+        claims: list[tuple[Any, ...]] = []
+        claimed_at = None
+        for d in deliveries:
+            if d.claimed_at == claimed_at and d.constraints is None:  # Short, so that the pipe holds more of them.
+                claims.append((d.id, d.delivery, d.level.suspect))
+            else:
+                claimed_at = d.claimed_at
+                claims.append((d.id, d.delivery, d.level.suspect, claimed_at, _constraint(d)))
         self._send("claimed", claims)
 
     def started(self, delivery: Delivery) -> None:
@@ -90,5 +94,7 @@ class Reporter(Loop):
             self._reports.send((kind, content))
 
 
-def _constraint(delivery: Delivery) -> str:
+def _constraint(delivery: Delivery) -> str | None:
+    if delivery.constraints is None:
+        return None
     return "slot" if delivery.event is None else "event"

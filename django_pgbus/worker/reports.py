@@ -1,7 +1,8 @@
 """
 What a child tells its supervisor: which jobs it holds, so that they can be handed back once it is gone.
 
-    ("claimed", [(id, delivery, suspect, claimed_at, constraint), ...])   before anything of it runs
+    ("claimed", [(id, delivery, suspect, claimed_at, constraint), ...])
+                                                  before anything of it runs; see `Ledger` for the short form
     ("ranges", {group: [lease, ...]})             the stream leases of a group, whenever it gets a new one
     ("started", [id, ...])                        at the latest 50 ms after; a suspect's before it runs
     ("ended", [id, ...])                          after its settlement was committed, or it was handed back

@@ -156,7 +156,8 @@ def holds_the_gil_for_good(
 
 def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Run Python in many threads, frame in and frame out, and report nothing of it."""
-    demands = _begin(reports, ("claimed", [(7, 1, False)]), ("started", [7]))
+    demands = Demands()
+    demands.install(supervised=True)
 
     def a_job_in_python(depth: int = 0) -> None:
         while depth < 40 and demands.level < Level.DRAIN:
@@ -166,6 +167,8 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
 
     for _ in range(4):
         threading.Thread(target=a_job_in_python).start()
+    for message in (("claimed", [(7, 1, False)]), ("started", [7]), RUNNING):  # Only now may a test suspend it.
+        reports.send(message)
     _until(demands, Level.DRAIN)
     reports.send(("ended", [7]))
     return 0

@@ -11,6 +11,7 @@ import pytest
 from django_pgbus.queues import proxy_renewals
 from django_pgbus.tasks.watch import HARD_MARGIN, Watch
 from django_pgbus.worker.ledger import Holding, Ledger, TimedOut
+from django_pgbus.worker.reporting import Reporter
 from django_pgbus.worker.stand_in import Prober
 from django_pgbus.worker.vitals import Vitals
 
@@ -81,6 +82,17 @@ def test_a_run_gets_its_margin_once_more_after_the_process_stood_still(vitals):
         assert (watch.interrupt(back), vitals.overdue(back)) == ([], set())
         watch.reprieve(back + HARD_MARGIN)
         assert watch.interrupt(back + HARD_MARGIN) == [run]
+
+
+def test_the_supervisor_learns_the_token_and_constraint_of_each_claim():
+    level, ledger = SimpleNamespace(suspect=False), Ledger()
+    claims = [(1000, None, None), (1000, "{}", None), (1000, None, None), (2000, "{}", "an event"), (2000, None, None)]
+    Reporter(SimpleNamespace(send=ledger.enter), None).claimed(
+        SimpleNamespace(id=id, delivery=1, level=level, claimed_at=at, constraints=constraints, event=event)
+        for id, (at, constraints, event) in enumerate(claims)
+    )
+    assert [held.claimed_at for held in ledger.held()] == [1000, 1000, 1000, 2000, 2000]
+    assert [held.constraint for held in ledger.held()] == [None, "slot", None, "event", None]
 
 
 def test_the_timeout_of_an_old_run_does_not_fail_a_new_job_with_the_same_id():
