@@ -17,7 +17,7 @@ from django_pgbus.postgres.cancelling import is_running
 LONGEST_CACHED: Final = 8192  # characters of a statement
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
-_ORM: Final = ('SELECT "', 'INSERT INTO "', 'UPDATE "', 'DELETE FROM "', 'SAVEPOINT "', 'RELEASE SAVEPOINT "')
+_ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
 _LITERAL_OR_COMMENT: Final = re.compile(r"""\bE'(?:[^'\\]|\\.)*+'|'[^']*+'|"[^"]*+"|--[^\n]*+|/\*.*?\*/""", _FLAGS)
 _COMMAND: Final = re.compile(
     r"""(?:^|;)\s*+(?:
@@ -104,12 +104,7 @@ def discard(session: Any) -> None:
 
 def changes_session(sql: str) -> bool:
     """Return whether a statement may leave something in its session after the transaction."""
-    if (
-        sql.startswith(_ORM)
-        and ";" not in sql
-        and "advisory" not in (lower := sql.lower())
-        and "set_config" not in lower
-    ):
+    if _ORM.match(sql) and ";" not in sql and "advisory" not in (lower := sql.lower()) and "set_config" not in lower:
         return False
     return _cached(sql) if len(sql) <= LONGEST_CACHED else _changes_session(sql)
 

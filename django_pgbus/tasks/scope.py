@@ -39,6 +39,7 @@ class Scope:
         self.statements: dict[Any, object] = {}  # by session, a token for the statement that is being waited for
         self.cancelling = threading.Lock()  # held during a cancel request, which must not hit a later statement
         self.set_aside: dict[threading.Thread, dict[str, Any]] = {}  # see worker/helper_threads.py
+        self.connections: list[Any] = []  # opened in an event loop
         self.tenants: dict[str, Any] = {}
         self.stoppable = False
         self.stopped = False

@@ -8,6 +8,7 @@ ends. The other jobs get a new connection.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import threading
 import time
@@ -56,6 +57,10 @@ def in_call() -> bool:
 
 def note_connected(connection: Any, scope: Scope) -> None:
     """Record a connection that this helper thread has opened for a job."""
+    if asyncio._get_running_loop() is not None:  # With DJANGO_ALLOW_ASYNC_UNSAFE, each asyncio task opens its own.
+        if not scope.closed:
+            scope.connections.append(connection)
+        return
     if _executing.tidies_itself or connections[connection.alias] is not connection:
         return
     with _lock:
@@ -97,14 +102,19 @@ def _enter_tenants(scope: Scope) -> dict[str, tuple[Any, bool]]:
     """Select the job's tenants (django-tenants) and return those that were selected before."""
     before = {each.alias: _tenant(each) for each in connections.all(initialized_only=True) if _has_tenants(each)}
     for alias, tenant in scope.tenants.copy().items():
-        connections[alias].set_tenant(*tenant)
+        connection: Any = connections[alias]
+        connection.set_tenant(*tenant)
     return before
 
 
 def _leave_tenant(scope: Scope, connection: Any, before: tuple[Any, bool] | None) -> None:
-    if (tenant := _tenant(connection)) == before:
+    state = state_of(connection.connection)
+    if (tenant := _tenant(connection)) != before:
+        scope.tenants[connection.alias] = tenant
+    elif not (state and state.search_path_changed):
         return
-    scope.tenants[connection.alias] = tenant
+    if state is not None:
+        state.search_path, state.search_path_changed = None, False
     if before is None:
         connection.set_schema_to_public()
     else:
@@ -160,6 +170,8 @@ def drop_stand_ins() -> bool:
 def release(scope: Scope) -> None:
     """Record that a job has ended. The next sweep closes the connections that were set aside for it."""
     scope.closed = True
+    while scope.connections:
+        retired.append(scope.connections.pop())
     if scope.set_aside:
         with _lock:
             for own in scope.set_aside.values():

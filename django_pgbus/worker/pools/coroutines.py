@@ -155,7 +155,7 @@ class CoroutinePool:
                 if number is not None:
                     self._free.append(number)
             now = time.monotonic()
-            is_due = not self._tasks or scope.set_aside or now - self._tidied > TIDY_EVERY
+            is_due = not self._tasks or helper_threads.retired or now - self._tidied > TIDY_EVERY
             if is_due or any(map(is_left_open, self._connections)):
                 self._tidied = now
                 # Sync ORM calls of async code run in asgiref's own thread; so must the tidying.

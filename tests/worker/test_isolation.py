@@ -1,0 +1,292 @@
+"""What one job leaves in its thread, its helper threads or its database session does not reach the next job."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import pytest
+from asgiref.sync import SyncToAsync, sync_to_async
+from django.core.cache import caches
+from django.db import connection, connections
+from django.db.backends.postgresql.base import DatabaseWrapper
+from django.db.backends.signals import connection_created
+
+from django_pgbus import enqueue_many, task
+from django_pgbus.streams import logs
+from tests.line import COMMITTED
+from tests.running import a_worker, run_burst
+from tests.sessions import PATIENCE, execute, until
+from tests.streams.following import a_group, a_stream, nothing_declared
+
+pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
+
+CHANGES = [
+    "SET search_path TO acme, public",
+    "SELECT set_config('app.tenant', 'acme', false)",
+    "SET ROLE pg_monitor",
+    "CREATE TEMP TABLE scratch (n int)",
+    "SELECT pg_advisory_lock(4711)",
+    "LISTEN news",
+    "PREPARE mine AS SELECT 1",
+    "DECLARE mine CURSOR WITH HOLD FOR SELECT 1",
+]
+SESSION = """
+    SELECT current_setting('search_path'), coalesce(current_setting('app.tenant', true), ''), current_user,
+           to_regclass('scratch') IS NULL, (SELECT count(*) FROM pg_listening_channels()),
+           (SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 4711 AND pid = pg_backend_pid()),
+           (SELECT count(*) FROM pg_prepared_statements WHERE from_sql), (SELECT count(*) FROM pg_cursors WHERE is_holdable)
+"""
+seen, kept = [], []
+shared = SimpleNamespace(executor=None)
+first_is_waiting, second_has_run = threading.Event(), threading.Event()
+
+
+@pytest.fixture(autouse=True)
+def _fresh():
+    def forget_connection():
+        connections["default"].close()
+        del connections["default"]
+
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(PATIENCE)
+    for each in (seen, kept, first_is_waiting, second_has_run):
+        each.clear()
+    with ThreadPoolExecutor(1) as shared.executor:
+        yield
+        shared.executor.submit(connections.close_all).result(PATIENCE)
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(PATIENCE)
+
+
+@pytest.fixture
+def configure(monkeypatch):
+    """Return a function that changes the database settings for the threads that start after it."""
+
+    def change(**settings):
+        changed = {**connections.settings["default"], **settings}
+        monkeypatch.setitem(connections.settings, "default", changed)
+
+    def note(connection, **kwargs):
+        if threading.current_thread().name.startswith("pgbus-test") and connection.settings_dict["CONN_MAX_AGE"]:
+            persistent.append(connection.connection)
+
+    persistent = []  # The threads of a worker outlive it in this process.
+    connection_created.connect(note)
+    yield change
+    connection_created.disconnect(note)
+    for session in persistent:
+        session.close()
+    if pool := DatabaseWrapper._connection_pools.pop("default", None):
+        pool.close()
+
+
+@pytest.fixture(params=["CONN_MAX_AGE=0", "CONN_MAX_AGE=600", "pool"])
+def _each_lifetime(request, configure):
+    if request.param == "pool":
+        pytest.importorskip("psycopg_pool")
+    pool = request.param == "pool" and {"min_size": 1, "max_size": 1, "timeout": PATIENCE}
+    options = {**connection.settings_dict["OPTIONS"], "pool": pool}
+    configure(CONN_MAX_AGE=600 if request.param.endswith("600") else 0, OPTIONS=options)
+
+
+def look():
+    seen.append(execute(SESSION))
+
+
+def finds_no_loop():
+    with pytest.raises(RuntimeError):
+        asyncio.get_event_loop()
+
+
+def run_in_order(function, *calls):
+    enqueue_many(function, [(call, {}) for call in calls])
+    assert run_burst(threads=1) == 0
+
+
+STEPS = {
+    "look": look,
+    "change": lambda: execute(CHANGES[0]),
+    "change through psycopg": lambda: (connection.ensure_connection(), connection.connection.execute(CHANGES[0])),
+    "leave a cursor": lambda: kept.append(connection.chunked_cursor()) or kept[-1].execute("SELECT 1"),
+    "close": lambda: connection.close(),
+    "backend": lambda: seen.append(execute("SELECT pg_backend_pid(), current_setting('lock_timeout')")[0]),
+    "run a loop": lambda: asyncio._set_running_loop(kept[0]),
+    "set a closed loop": lambda: asyncio.set_event_loop(kept[0]),
+    "get the loop": finds_no_loop,
+    "cache": lambda: seen.append(caches["default"]),
+    "select a tenant": lambda: connection.set_tenant("acme"),
+    "schema": lambda: seen.append(execute("SELECT current_setting('search_path'), pg_backend_pid()")[0]),
+}
+
+
+def do(*steps):
+    for step in steps:
+        STEPS[step]() if step in STEPS else execute(step)
+
+
+@task(max_attempts=1)
+def does(*steps):
+    do(*steps)
+
+
+@task(max_attempts=1)
+def delegates(*steps):
+    for step in steps:
+        shared.executor.submit(do, step).result(PATIENCE)
+
+
+@task(max_attempts=1)
+async def runs_first(before, after):
+    await sync_to_async(do)(before)
+    first_is_waiting.set()
+    await asyncio.to_thread(second_has_run.wait, PATIENCE)
+    await sync_to_async(do)(after)
+
+
+@task(max_attempts=1)
+async def runs_second(step):
+    await asyncio.to_thread(first_is_waiting.wait, PATIENCE)
+    await sync_to_async(do)(step)
+    second_has_run.set()
+
+
+def run_overlapping(change, read):
+    """Run an async job that changes and later reads, and another that reads in between."""
+    runs_first.enqueue(change, read)
+    runs_second.enqueue(read)
+    assert run_burst(threads=2) == 0
+
+
+@pytest.mark.usefixtures("_each_lifetime")
+def test_session_state_does_not_reach_the_next_job():
+    changes = [*([sql] for sql in CHANGES), ["change through psycopg"], ["leave a cursor"], ["change", "close"]]
+    run_in_order(does, *(call for change in changes for call in (change, ["look"])))
+    assert seen == [execute(SESSION)] * len(changes)
+
+
+@pytest.mark.usefixtures("_each_lifetime")
+def test_an_async_job_keeps_its_session_state_and_others_do_not_see_it():
+    run_overlapping("change", "look")
+    other, own = seen
+    assert other == execute(SESSION)
+    assert own[0][0] == "acme, public"
+
+
+def test_an_executor_thread_keeps_session_state_only_for_the_same_job():
+    run_in_order(delegates, ["change", "look"], ["look"])
+    assert seen[0][0][0] == "acme, public"
+    assert seen[1] == execute(SESSION)
+
+
+@pytest.mark.parametrize("function", [does, delegates], ids=["own thread", "executor"])
+def test_jobs_that_change_nothing_share_a_session_with_the_projects_settings(configure, function):
+    def prepare(connection, **kwargs):
+        if threading.current_thread().name.startswith(("pgbus-test", "ThreadPool")):
+            execute("SET lock_timeout = '7s'")
+
+    configure(CONN_MAX_AGE=600)
+    run_burst()  # so that the receiver below is called after the worker's
+    connection_created.connect(prepare)
+    try:
+        run_in_order(function, ["backend"], ["backend", "change"], ["backend", "change"])
+    finally:
+        connection_created.disconnect(prepare)
+    assert seen[0] == seen[1] != seen[2]
+    assert {timeout for _, timeout in seen} == {"7s"}
+
+
+@task(max_attempts=1)
+def queries_in_a_thread():
+    thread = threading.Thread(target=lambda: (execute("SELECT 1"), kept.append(connections["default"])))
+    thread.start()
+    thread.join()
+
+
+@pytest.mark.usefixtures("_each_lifetime")
+def test_the_connection_of_a_helper_thread_is_closed_after_the_job():
+    run_in_order(queries_in_a_thread, [], [])
+    until(lambda: [each.connection for each in kept] == [None, None])
+
+
+@task(max_attempts=1)
+async def queries_in_the_loop():
+    execute("SELECT 1")
+    kept.append(connections["default"])
+
+
+def test_a_connection_that_was_opened_in_the_event_loop_is_closed_after_the_job(monkeypatch):
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "true")
+    run_in_order(queries_in_the_loop, [])
+    until(lambda: kept[0].connection is None)
+
+
+def test_an_event_loop_that_a_job_leaves_does_not_fail_the_next():
+    kept.append(asyncio.new_event_loop())
+    kept[0].close()
+    run_in_order(does, ["run a loop"], ["look"], ["set a closed loop"], ["get the loop"])
+    assert len(seen) == 1
+
+
+@task(max_attempts=1)
+async def uses_the_cache():
+    do("cache")
+
+
+def test_jobs_reuse_their_cache_backend():
+    run_in_order(does, ["cache"], ["cache"])
+    with a_worker():
+        for number in (3, 4):
+            uses_the_cache.enqueue()
+            until(lambda: execute("SELECT count(*) FROM pgbus_archive") == [(number,)])  # noqa: B023
+    assert len({id(backend) for backend in seen[:2]}) == len({id(backend) for backend in seen[2:]}) == 1
+
+
+class TenantWrapper(DatabaseWrapper):
+    """Keeps the tenant on the connection object and sets the search path for each cursor, as django-tenants does."""
+
+    tenant, include_public_schema = "public", True
+
+    def set_tenant(self, tenant, include_public=True):
+        self.tenant, self.include_public_schema = tenant, include_public
+
+    def set_schema_to_public(self):
+        self.set_tenant("public")
+
+    def _cursor(self, name=None):
+        cursor = super()._cursor(name)
+        cursor.execute(f"SET search_path = {self.tenant}")
+        return cursor
+
+
+@pytest.fixture
+def _tenants(monkeypatch, configure):
+    configure(CONN_MAX_AGE=600)
+    monkeypatch.setattr("django.db.backends.postgresql.base.DatabaseWrapper", TenantWrapper)
+
+
+@pytest.mark.usefixtures("_tenants")
+def test_a_tenant_is_reset_without_a_new_session():
+    run_in_order(does, ["select a tenant", "schema"], ["schema"])
+    run_overlapping("select a tenant", "schema")
+    assert [schema for schema, _ in seen] == ["acme", "public", "public", "acme"]
+    assert (seen[0][1], seen[2][1]) == (seen[1][1], seen[3][1])
+
+
+def handles(entry):
+    do("look", "change")
+
+
+async def handles_async(entry):
+    await sync_to_async(handles)(entry)
+
+
+@pytest.mark.parametrize("handler", [handles, handles_async])
+def test_session_state_does_not_reach_the_next_entry_of_a_stream(handler):
+    with nothing_declared():
+        logs.forget()
+        a_stream(entries=2)
+        a_group(handler)
+        assert run_burst(streams=("*",), poll=0.05) == 0
+        logs.forget()
+    assert seen == [execute(SESSION)] * 2

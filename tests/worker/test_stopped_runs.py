@@ -1,0 +1,276 @@
+"""When the worker stops one run, that run's programs and statement end before its outcome is reported."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from asgiref.sync import SyncToAsync, sync_to_async
+from django.db import connections, transaction
+
+from django_pgbus import task
+from django_pgbus.models import EntryException
+from django_pgbus.streams import logs
+from django_pgbus.tasks import programs
+from django_pgbus.tasks.executor import Executor, HandBack, Superseded
+from django_pgbus.tasks.watch import Watch
+from django_pgbus.worker.capsule import Capsule
+from tests.line import COMMITTED
+from tests.running import a_plan, a_worker
+from tests.sessions import PATIENCE, execute, until
+from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.worker.test_coroutines import delivery
+
+pytestmark = [COMMITTED, pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="reads /proc")]
+
+here = SimpleNamespace(folder=None)
+
+
+@pytest.fixture(autouse=True)
+def _folder(tmp_path, monkeypatch):
+    here.folder = tmp_path
+    monkeypatch.setattr(programs, "GRACE", 0.1)
+    yield
+    for name in ("stopped", "other"):
+        end(name)
+    SyncToAsync.single_thread_executor.submit(connections.close_all).result(PATIENCE)
+
+
+def script(name):
+    """Return a script with a child that ignores SIGTERM."""
+    return f"(trap '' TERM; exec sleep 60) & echo $! >> {here.folder / name}; wait"
+
+
+def statement(name):
+    return f"SELECT pg_sleep(60) AS {name}"
+
+
+def programs_of(name):
+    path, alive = here.folder / name, []
+    for pid in path.read_text().split() if path.exists() else ():
+        with contextlib.suppress(OSError):
+            if Path(f"/proc/{pid}/cmdline").read_bytes():
+                alive.append(int(pid))
+    return alive
+
+
+def statements_of(name):
+    active = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query = %s AND datname = current_database()"
+    return [pid for (pid,) in execute(active, [statement(name)])]
+
+
+def running(name):
+    return programs_of(name) + statements_of(name)
+
+
+def end(name):
+    for pid in programs_of(name):
+        os.kill(pid, signal.SIGKILL)
+    for pid in statements_of(name):
+        execute("SELECT pg_cancel_backend(%s)", [pid])
+
+
+def program(name):
+    subprocess.run(["/bin/sh", "-c", script(name)], check=False)
+
+
+def orphan(name):
+    subprocess.run(["/bin/sh", "-c", script(name).removesuffix("; wait")], capture_output=True, check=False)
+
+
+def system(name):
+    os.system(script(name))
+
+
+def query(name):
+    execute(statement(name))
+
+
+def query_in_a_transaction(name):
+    with transaction.atomic():
+        query(name)
+
+
+def programs_in_an_executor(name):
+    with ThreadPoolExecutor(1) as executor:
+        for _ in range(3):
+            executor.submit(program, name)
+
+
+def query_in_a_thread(name):
+    def work():
+        with contextlib.suppress(Exception):
+            query(name)
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    thread.join()
+
+
+async def aprogram(name):
+    process = await asyncio.create_subprocess_shell(script(name))
+    try:
+        await process.wait()
+    finally:
+        await process.wait()
+
+
+async def aquery(name):
+    await sync_to_async(query)(name)
+
+
+async def aquery_in_a_thread(name):
+    await asyncio.to_thread(query, name)
+
+
+async def aprograms_in_a_thread(name):
+    await asyncio.to_thread(lambda: [program(name) for _ in range(3)])
+
+
+@task(timeout=600)
+def starts(what, name):
+    globals()[what](name)
+
+
+@task
+async def astarts(what, name):
+    await globals()[what](name)
+
+
+@task(timeout=0.3)
+async def astarts_briefly(what, name):
+    await globals()[what](name)
+
+
+@task(timeout=600)
+def cleans_up(what, name):
+    try:
+        query(name)
+    finally:
+        subprocess.run(["/bin/sh", "-c", f"sleep 0.2; touch {here.folder / 'cleaned'}"], check=True)
+
+
+@pytest.fixture
+def worker():
+    """Yield a capsule that records, with each outcome, what its job still had running."""
+    watch, ended, names = Watch(), {}, {}
+
+    def report(outcome):
+        name = names[outcome.delivery]
+        ended[name] = outcome, observer.submit(running, name).result(PATIENCE)
+
+    def start(function, what, name):
+        job = delivery()
+        job.task, job.payload = function.module_path, f'{{"args": ["{what}", "{name}"], "kwargs": {{}}}}'
+        names[job] = name
+        capsule.put([job])
+        return job
+
+    executor = Executor(worker="w", watch=watch)
+    capsule = Capsule(a_plan(threads=2).capsules[0], executor, report, lambda job: None, lambda: None, "test")
+    with ThreadPoolExecutor(1) as observer:
+        observer.submit(connections.close_all).result(PATIENCE)
+        yield SimpleNamespace(start=start, watch=watch, ended=ended, coroutines=capsule.coroutines)
+        until(lambda: [end(name) for name in names.values()] and capsule.empty)
+        observer.submit(connections.close_all).result(PATIENCE)
+    if loop := capsule.coroutines._loop:
+        until(lambda: not asyncio.all_tasks(loop))
+        capsule.coroutines.stop()
+        until(lambda: not loop.is_running())
+        loop.close()
+
+
+def outcome_of_stopped(worker):
+    until(lambda: "stopped" in worker.ended)
+    outcome, left = worker.ended["stopped"]
+    assert left == []
+    return outcome
+
+
+@pytest.mark.parametrize(
+    "what",
+    ["program", "orphan", "system", "programs_in_an_executor", "query", "query_in_a_transaction", "query_in_a_thread"],
+)
+def test_a_sync_run_that_lost_its_lease(worker, what):
+    job = worker.start(starts, what, "stopped")
+    worker.start(starts, what, "other")
+    until(lambda: running("stopped") and running("other"))
+    others = running("other")
+    job.superseded = True
+    worker.watch.interrupt(time.monotonic())
+    assert type(outcome_of_stopped(worker)) is Superseded
+    assert running("other") == others
+
+
+def test_the_clean_up_of_a_run_that_timed_out_is_left_to_finish(worker):
+    worker.start(cleans_up, "", "stopped")
+    until(lambda: running("stopped"))
+    worker.watch.interrupt(worker.watch.next_deadline())
+    assert "TaskTimeout" in outcome_of_stopped(worker).error
+    assert (here.folder / "cleaned").exists()
+
+
+@pytest.mark.parametrize("what", ["aprogram", "aprograms_in_a_thread", "aquery", "aquery_in_a_thread"])
+def test_an_async_run_that_is_cancelled(worker, what):
+    job = worker.start(astarts, what, "stopped")
+    worker.start(astarts, "aprogram", "other")
+    until(lambda: running("stopped") and running("other"))
+    job.hand_back = True
+    worker.coroutines.cancel(job)
+    assert type(outcome_of_stopped(worker)) is HandBack
+    assert running("other")
+
+
+def test_an_async_run_that_times_out(worker):
+    worker.start(astarts_briefly, "aquery", "stopped")
+    assert "TaskTimeout" in outcome_of_stopped(worker).error
+
+
+def test_an_async_run_that_waits_behind_the_statement_of_another_does_not_cancel_it(worker):
+    worker.start(astarts, "aquery", "other")
+    until(lambda: running("other"))
+    job = worker.start(astarts, "aquery", "stopped")
+    until(lambda: SyncToAsync.single_thread_executor._work_queue.qsize())
+    job.hand_back = True
+    worker.coroutines.cancel(job)
+    assert type(outcome_of_stopped(worker)) is HandBack
+    assert running("other")
+
+
+def handles(entry):
+    program("stopped")
+
+
+async def handles_async(entry):
+    await aquery("stopped")
+
+
+@pytest.mark.parametrize("handler", [handles, handles_async])
+def test_a_stream_handler_that_times_out(handler):
+    with nothing_declared():
+        logs.forget()
+        a_stream(entries=1)
+        a_group(handler, timeout=0.3, max_attempts=1)
+        with a_worker(streams=("*",), poll=0.05):
+            until(lambda: EntryException.objects.filter(status="dead").exists())
+            assert running("stopped") == []
+        logs.forget()
+
+
+def test_programs_are_found_without_proc(monkeypatch, tmp_path):
+    if not Path("/bin/ps").exists():
+        pytest.skip("needs ps")
+    monkeypatch.setattr(programs, "PROC", tmp_path / "missing")
+    with subprocess.Popen(["/bin/sh", "-c", script("stopped")]) as shell:
+        until(lambda: running("stopped"))
+        programs.end({shell.pid: time.monotonic()}, [])
+    assert running("stopped") == []
