@@ -12,7 +12,7 @@ import contextlib
 import ctypes
 import threading
 import time
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
@@ -32,13 +32,13 @@ class Held(Protocol):
 class Limits(Protocol):
     """Where the supervisor reads the hard limits; see `worker/vitals.py`."""
 
-    def publish(self, key: Hashable, held: object, due_at: float) -> None:
+    def publish(self, key: object, held: object, due_at: float) -> None:
         """Write the hard limit of a run that begins in this thread."""
 
-    def postpone(self, key: Hashable, due_at: float) -> None:
+    def postpone(self, key: object, due_at: float) -> None:
         """Move a hard limit."""
 
-    def withdraw(self, key: Hashable) -> None:
+    def withdraw(self, key: object) -> None:
         """Remove a hard limit."""
 
 
@@ -154,10 +154,10 @@ class Watch:
             soft = (a.hard_limit if a.raised else a.deadline for a in self._armed.values())
             return min([*soft, *(run.hard_limit for run in self._awaited.values())], default=float("inf"))
 
-    def _timed(self) -> list[tuple[Hashable, _Timed]]:
+    def _timed(self) -> list[tuple[object, _Timed]]:
         return [*self._armed.items(), *self._awaited.items()]
 
-    def _postpone(self, key: Hashable, due_at: float) -> None:
+    def _postpone(self, key: object, due_at: float) -> None:
         if self._limits is not None:
             self._limits.postpone(key, due_at)
 

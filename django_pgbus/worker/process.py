@@ -80,7 +80,7 @@ class Process:
         self._spread = random.random()  # noqa: S311
         self._stuck: Leased | None = None
         self._held = Held()
-        self._watch = Watch(reports and reports.vitals)
+        self._watch = Watch(reports.vitals if reports else None)
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._after_settlement, plan.beat)
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._armed)

@@ -11,7 +11,6 @@ import ctypes
 import struct
 import threading
 import time
-from collections.abc import Hashable
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.queues.message import Delivery
@@ -42,11 +41,11 @@ class Vitals:
         self._times = context.RawArray(ctypes.c_double, 3)
         self._limits = context.RawArray(ctypes.c_char, _LIMIT.size * (runs + STREAM_GROUPS))
         self._free = list(range(0, len(self._limits), _LIMIT.size))
-        self._offsets: dict[Hashable, int] = {}
+        self._offsets: dict[object, int] = {}
 
     # --- in the worker process; `Watch` calls the first three under its lock ----------------------------
 
-    def publish(self, key: Hashable, held: object, due_at: float) -> None:
+    def publish(self, key: object, held: object, due_at: float) -> None:
         """Write the hard limit of a run that begins in this thread."""
         if key not in self._offsets:
             if not self._free:
@@ -59,12 +58,12 @@ class Vitals:
         thread = threading.current_thread().native_id or 0
         _LIMIT.pack_into(self._limits, self._offsets[key], due_at, time.monotonic(), thread, *job)
 
-    def postpone(self, key: Hashable, due_at: float) -> None:
+    def postpone(self, key: object, due_at: float) -> None:
         """Move a hard limit."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], due_at)
 
-    def withdraw(self, key: Hashable) -> None:
+    def withdraw(self, key: object) -> None:
         """Remove the hard limit of a run that has ended."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], 0.0)
