@@ -13,14 +13,16 @@ from django.db import connection
 from django.utils.log import RequireDebugTrue
 from sentry_sdk.integrations.logging import LoggingIntegration
 
-from django_pgbus import Batch, __version__, publish
+from django_pgbus import Batch, Stream, __version__, publish
 from django_pgbus.tasks.compat import task_signals
 from django_pgbus.testing import deliver_published, run_enqueued
 from django_pgbus.worker.console import announce_start, log_to_stderr
 from django_pgbus.worker.plan import make_plan
 from tests.docs.test_tracing import Kept, sent
+from tests.line import COMMITTED
 from tests.observability import secretive
 from tests.observability.secretive import CORE, SECRET
+from tests.running import run_burst
 from tests.tasks import troubled
 
 pytestmark = pytest.mark.django_db
@@ -50,13 +52,22 @@ def an_event_handler():
     deliver_published(raise_failures=False)
 
 
+def a_stream_handler():
+    stream = Stream("secretive")
+    stream.ensure()
+    stream.append(BODY)
+    run_burst(streams=("secretive/dead",))
+
+
 # What fails: the function that raises, and how many attempts fail. One of them is final.
 FAILURES = {
     a_task: ("raises", 2),
     a_sensitive_task: ("signs", 1),
     a_batch_callback: ("finishes_badly", 1),
     an_event_handler: ("quote", 2),
+    a_stream_handler: ("quote", 1),
 }
+KINDS = [pytest.param(fail, marks=[COMMITTED] if fail is a_stream_handler else []) for fail in FAILURES]
 
 
 def set_up_logging(monkeypatch, how):
@@ -77,7 +88,7 @@ def set_up_logging(monkeypatch, how):
 
 
 @pytest.mark.parametrize("how", ["default", "debug", "root", "ours"])
-@pytest.mark.parametrize("fail", FAILURES)
+@pytest.mark.parametrize("fail", KINDS)
 def test_each_failed_attempt_is_written_once(fail, how, monkeypatch, settings):
     settings.DEBUG = how == "debug"
     with monkeypatch.context() as patch:
@@ -90,7 +101,7 @@ def test_each_failed_attempt_is_written_once(fail, how, monkeypatch, settings):
 
 
 @pytest.mark.parametrize("log_events", [False, True])
-@pytest.mark.parametrize("fail", FAILURES)
+@pytest.mark.parametrize("fail", KINDS)
 def test_sentry_gets_one_event_for_a_final_failure(fail, log_events):
     Kept.items = []
     sentry_sdk.init(

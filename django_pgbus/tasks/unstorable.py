@@ -50,9 +50,9 @@ def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutO
     delivery = outcome.delivery
     if isinstance(outcome, Success):
         described = describe(refused_result(error))
-        entry = {"exception": described.path, "traceback": described.traceback, "attempt": delivery.attempts}
+        refused = {"exception": described.path, "traceback": described.traceback, "attempt": delivery.attempts}
         return GaveUp(
-            delivery=delivery, reason="gave_up", error=json.dumps(entry), ran_for=outcome.ran_for, ended=outcome.ended
+            delivery=delivery, reason="gave_up", error=json.dumps(refused), ran_for=outcome.ran_for, ended=outcome.ended
         )
     if outcome.error is None:
         return outcome
