@@ -15,6 +15,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.queues import proxy_renewals
 from django_pgbus.streams import sql
 from django_pgbus.streams.fence import FENCE, Fence
 from django_pgbus.streams.partitions import is_alone
@@ -69,7 +70,11 @@ class Lease:
     @property
     def is_lost(self) -> bool:
         """Return whether another may have it: a beat has seen so, or this process was halted for longer than it lasts."""
-        return self.superseded or time.monotonic() - self.confirmed_at > self.lasts
+        since = time.monotonic() - self.lasts
+        # The supervisor renews leases while a C call holds the GIL.
+        return self.superseded or (
+            self.confirmed_at < since and proxy_renewals.last_confirmed(self.confirmed_at, self.lasts) < since
+        )
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

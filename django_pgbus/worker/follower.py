@@ -134,8 +134,7 @@ class Follower(ConnectedLoop):
 
     def give_up_unconfirmed(self) -> None:
         """Count as lost what no beat has renewed for a lease."""
-        silent_since = time.monotonic() - self._plan.lease
-        overdue = [what for lane in self._lanes for what in lane.held() if what.confirmed_at < silent_since]
+        overdue = [what for lane in self._lanes for what in lane.held() if what.is_lost and not what.superseded]
         for what in overdue:
             what.superseded = True
         if overdue:

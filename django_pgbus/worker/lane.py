@@ -15,6 +15,7 @@ from typing import Final
 from django.core.cache import caches
 from django.db import connections
 
+from django_pgbus.queues import proxy_renewals
 from django_pgbus.streams import exceptions, handling, retries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.exceptions import Alone
@@ -112,6 +113,9 @@ class Lane:
         with self._lock:
             self._held.add(job.what)
             self._waiting += 1
+        proxy_renewals.report_ranges(self.consumer.name, [one for what in self.held() for one in what.holds])
+        if time.monotonic() - job.what.confirmed_at > job.what.lasts:  # It expired before the supervisor knew of it.
+            job.what.superseded = True
         self._jobs.put(job)
 
     def drop(self, what: Range | Alone) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from django.db import transaction
 
 from django_pgbus.streams import exceptions, leases, routing, sql
 from django_pgbus.streams.leases import Failure
@@ -94,6 +95,13 @@ def test_a_follower_forgets_its_proof_when_the_log_goes_back():
         append(stream)
         worker.until_handled(1)
     assert cursor()[0] == 1
+
+
+def test_an_unprivileged_role_can_identify_the_server():
+    server = sql.SERVER.row().server
+    with transaction.atomic():
+        execute("SET LOCAL ROLE pg_read_all_data")
+        assert sql.SERVER.row().server == server
 
 
 def test_a_range_neither_renews_nor_ends_another_with_its_id():
