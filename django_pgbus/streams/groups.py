@@ -208,6 +208,7 @@ def roll_forward(groups: Iterable[int] | None = None) -> int:
         groups=[row.group_id for row in rows],
         rewinds=[row.rewinds for row in rows],
         committed=[row.may_be for row in rows],
+        server=rows[0].server,
     )
 
 

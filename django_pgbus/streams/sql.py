@@ -990,7 +990,9 @@ SET_PAUSED = Statement(
 # the old leases: it would pass the lease that this claim has made.
 COMPUTE_COMMITTED = Statement(
     sql="""
-    SELECT cursors.group_id, cursors.rewinds, cursors.committed, rolled.committed AS may_be
+    SELECT cursors.group_id, cursors.rewinds, cursors.committed, rolled.committed AS may_be,
+           extract(epoch FROM pg_postmaster_start_time()) || '/'
+               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
     FROM pgbus_stream_cursors AS cursors
     JOIN pgbus_stream_groups AS groups ON groups.id = cursors.group_id
     CROSS JOIN LATERAL (
@@ -1021,6 +1023,8 @@ RAISE_COMMITTED = Statement(
         JOIN unnest(%(groups)s::bigint[], %(rewinds)s::int[], %(committed)s::bigint[])
              AS computed (group_id, rewinds, committed)
             ON computed.group_id = cursors.group_id AND computed.rewinds = cursors.rewinds
+        WHERE %(server)s::text = extract(epoch FROM pg_postmaster_start_time()) || '/'
+            || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
         ORDER BY cursors.group_id
         FOR NO KEY UPDATE OF cursors SKIP LOCKED
     ), passed AS (

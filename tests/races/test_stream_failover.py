@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from django_pgbus.streams import exceptions, leases, routing, sql
+from django_pgbus.streams import exceptions, groups, leases, routing, sql
 from django_pgbus.streams.leases import Failure
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, without
@@ -95,6 +95,17 @@ def test_a_follower_forgets_its_proof_when_the_log_goes_back():
         append(stream)
         worker.until_handled(1)
     assert cursor()[0] == 1
+
+
+def test_what_was_done_on_the_old_server_is_not_committed_on_the_new_one(monkeypatch):
+    a_stream(entries=2)
+    a_group()
+    assert Claimer().poll() == [1, 2]
+    execute("DELETE FROM pgbus_stream_leases")
+    elsewhere = sql.RAISE_COMMITTED.sql.replace(STARTED, f"({STARTED} + 1)")
+    monkeypatch.setattr(sql, "RAISE_COMMITTED", replace(sql.RAISE_COMMITTED, sql=elsewhere))
+    groups.roll_forward()
+    assert cursor()[:2] == (2, 0)
 
 
 def test_an_unprivileged_role_can_identify_the_server():
