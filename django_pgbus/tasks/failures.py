@@ -62,11 +62,6 @@ def path_of(error: BaseException) -> str:
     return _shortened(storable(f"{kind.__module__}.{kind.__qualname__}"), PATH_BYTES, head=PATH_BYTES // 2)
 
 
-def readable(error: BaseException, *skipped: str) -> str:
-    """Return the storable traceback of a failure that involves no secrets."""
-    return describe(error, *skipped).traceback
-
-
 def while_handling(error: BaseException, call: Callable[[], T]) -> T:
     """Return what `call` returns. It sees `error` in sys.exc_info(), and whatever it raises has that as its context."""
     frames, context = error.__traceback__, error.__context__
