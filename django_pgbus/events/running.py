@@ -55,7 +55,7 @@ class RunnableHandler(Runnable):
         """Return it without the values of sensitive keys."""
         if call.subject is None:
             return text
-        return without(text, secrets_in(call.subject.payload, self.policy.sensitive))
+        return without(text, secrets_in([call.subject.payload, dict(call.subject.headers)], self.policy.sensitive))
 
 
 def event_of(delivery: Delivery) -> Event:

@@ -8,6 +8,7 @@ from typing import Any
 from django_pgbus import signals
 from django_pgbus.log.records import attempts_run, error_label, job_label, line, logger
 from django_pgbus.log.tracebacks import django_reaches_our_handlers, with_traceback
+from django_pgbus.tasks import secret_keys
 
 
 @line(signals.attempt_failed)
@@ -80,12 +81,14 @@ def _holders_presumed_dead(*, count: int, **kwargs: Any) -> None:
 
 @line(signals.promotion_failed)
 def _promotion_failed(*, key: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("The parked jobs of the key %.200r could not be promoted.", key, exc_info=exception)
+    logger.error(
+        "The parked jobs of the key %.200r could not be promoted.", secret_keys.for_log(key), exc_info=exception
+    )
 
 
 @line(signals.key_taken_over)
 def _key_taken_over(*, key: str, **kwargs: Any) -> None:
-    logger.warning("The key %.200r was freed: the run that held it has lost its lease.", key)
+    logger.warning("The key %.200r was freed: the run that held it has lost its lease.", secret_keys.for_log(key))
 
 
 @line(signals.batch_finished)
