@@ -26,6 +26,7 @@ from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream, check_stream_name, mention
+from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
@@ -206,10 +207,8 @@ def _checked_path(func: Any) -> str:
     path = f"{func.__module__}.{name}"
     if "<" in name:
         raise InvalidHandler(f"Workers cannot import {name}: write the handler at the top level of a module.")
-    try:
-        inspect.signature(func).bind(None)
-    except TypeError as error:
-        raise InvalidHandler(f"A handler takes one argument; {path} cannot be called so: {error}.") from None
+    if error := call_error(func, 1):
+        raise InvalidHandler(f"A handler takes one argument; {path} cannot be called so: {error}.")
     if inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
         raise InvalidHandler(f"{path} contains a yield: calling it would make a generator and run nothing of it.")
     return path
@@ -244,11 +243,11 @@ def _checked_function(name: str, value: Any) -> Any:
     if not callable(value) or inspect.iscoroutinefunction(value):
         raise InvalidHandler(f"{name} is a plain function that takes an entry, not {short_repr(value)}.")
     try:
-        inspect.signature(value).bind(None)
-    except TypeError as error:
-        raise InvalidHandler(f"{name} is called with one entry: {error}.") from None
+        error = call_error(value, 1)
     except ValueError:  # a built-in without a signature
-        pass
+        return value
+    if error:
+        raise InvalidHandler(f"{name} is called with one entry: {error}.")
     return value
 
 

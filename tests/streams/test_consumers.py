@@ -127,7 +127,7 @@ def test_the_name_of_the_stream_is_checked(stream):
 
 @pytest.mark.parametrize("group", ["", "a/b", 7, None, "a" * 101, "a\nb", "a\x00"])
 def test_the_name_of_the_group_is_checked(group):
-    assert repr(group) in refused("group is a name of 1 to 100 printable characters without a slash", group=group)
+    assert repr(group)[:100] in refused("group is a name of 1 to 100 printable characters without a slash", group=group)
 
 
 def test_two_functions_are_two_groups():
