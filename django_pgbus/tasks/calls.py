@@ -10,6 +10,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import lru_cache
+from types import FunctionType
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayloadType
@@ -22,8 +23,8 @@ MOST_CACHED_NAMES: Final = 50  # Calls with more keyword arguments would make th
 
 def call_error(func: Callable[..., Any], positional: int, names: Collection[str] = ()) -> str | None:
     """Return why `func` cannot be called with this many positional arguments and these keywords, or None if it can."""
-    if hasattr(func, "__wrapped__") and hasattr(func, "__signature__"):
-        return None  # functools.wraps() may have copied that signature from an inner function.
+    if hasattr(func, "__wrapped__") and (hasattr(func, "__signature__") or type(func) is not FunctionType):
+        return None  # The signature may be an inner function's: functools.wraps() copies it, and proxies (wrapt) forward it.
     try:
         inspect.signature(func, follow_wrapped=False).bind(*[None] * positional, **dict.fromkeys(names))
     except TypeError as error:

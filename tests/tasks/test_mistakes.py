@@ -12,8 +12,10 @@ from django.template import Context, Template
 from django_pgbus import Batch, InvalidPayload, Snooze, enqueue_many, publish, subscribe, task
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Message
+from django_pgbus.tasks import calls
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
+from tests import jobs
 from tests.sessions import execute
 
 pytestmark = pytest.mark.django_db
@@ -151,3 +153,26 @@ def test_an_error_does_not_echo_a_huge_value(huge):
             mistake()
         assert len(str(raised.value)) < 500
         assert "set_int_max_str_digits" not in str(raised.value)
+
+
+def test_a_proxy_decorator_may_inject_arguments():
+    def inner(client, order): ...
+
+    class Proxy:
+        """Like wrapt's wrappers, it passes for the inner function."""
+
+        __wrapped__ = staticmethod(inner)
+        __class__ = property(lambda self: type(inner))
+
+        def __getattr__(self, name):
+            return getattr(inner, name)
+
+        def __call__(self, *args):
+            return inner("client", *args)
+
+    assert calls.call_error(inner, 1) is not None
+    assert calls.call_error(Proxy(), 1) is None
+
+
+def test_a_template_reads_a_task_without_calling_it():
+    assert Template("{{ task.name }}").render(Context({"task": jobs.noop})) == "noop"
