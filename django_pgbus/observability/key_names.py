@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from django_pgbus.concurrency.models import BlockedExecution
+from django.apps import apps
+
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 
 J = TypeVar("J", "Job", "JobDetails")
 
-JOB_MODELS: Final = (Message, Delayed, BlockedExecution, DeadLetter, Archived)
+# By name, because a project's asgi.py imports the MCP server before Django is set up.
+JOB_MODELS: Final = ("Message", "Delayed", "BlockedExecution", "DeadLetter", "Archived")
 
 
 def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
@@ -84,7 +85,7 @@ def names_of(ids: Collection[int]) -> dict[str, str]:
 def _columns(ids: Collection[int], *columns: str) -> list[Any]:
     if not ids:
         return []
-    models: Sequence[Any] = JOB_MODELS
+    models: Sequence[Any] = [apps.get_model("pgbus", name) for name in JOB_MODELS]
     first, *rest = (model.objects.using(database()).filter(pk__in=ids).values_list(*columns) for model in models)
     return list(first.union(*rest, all=True))
 
