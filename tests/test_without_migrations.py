@@ -14,7 +14,7 @@ from tests.sessions import execute
 from tests.streams.following import a_group, a_stream, nothing_declared
 
 BEYOND_THE_MODELS = """
-    SELECT relname || ' ' || coalesce(reloptions::text, '')
+    SELECT relname || ' ' || ARRAY(SELECT unnest(reloptions) ORDER BY 1)::text
     FROM pg_class
     WHERE relnamespace = current_schema()::regnamespace AND relkind IN ('r', 'S')
       AND relname ~ '^pgbus_' AND relname !~ '^pgbus_stream_[0-9]'

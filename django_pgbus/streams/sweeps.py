@@ -36,7 +36,7 @@ def roll_forward() -> int:
     """
     Write how far groups are done whose workers have ended before they could, and return how many were further.
 
-    Locks: stream_cursors (skipping).
+    Locks: stream_cursors (skipping), stream_routed.
     """
     return groups.roll_forward()
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import threading
+import time
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -75,8 +77,8 @@ def test_a_range_is_not_held_so_its_lease_lapses(monkeypatch):
     lane = Lane(SimpleNamespace(name="scarce"), Watch(), lambda: None, ended.set)
     monkeypatch.setattr(lane, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
-        lane.put(Job("one range"))
+        lane.put(Job(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
     assert (lane.held(), lane.busy) == ([], False)
-    lane.put(Job("the next"))
+    lane.put(Job(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
     lane.end()
     assert ended.wait(PATIENCE)
