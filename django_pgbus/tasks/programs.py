@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
@@ -10,7 +11,7 @@ import sys
 import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 # An environment variable that descendants inherit. It identifies those whose parent has already exited.
 MARK: Final = "PGBUS_RUN"
@@ -26,6 +27,27 @@ class Process(NamedTuple):
 
     parent: int
     started: float | None  # on the monotonic clock, rounded down to a clock tick; None without /proc
+
+
+def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any, Any] | None:
+    """Return Popen's `env` with MARK added. An environment without PATH is minimal on purpose, and stays so."""
+    full = _inherited_environment() if env is None else env
+    if full is None or (env is not None and not any(name in ("PATH", b"PATH") for name in env)):
+        return env
+    return {**{os.fsdecode(name): value for name, value in full.items()}, MARK: mark}
+
+
+def _inherited_environment() -> dict[str, str] | None:
+    """Return the C library's environment, or None. `os.environ` lacks what os.putenv() and C code have set."""
+    try:
+        import ctypes
+
+        environ = ctypes.POINTER(ctypes.c_char_p).in_dll(ctypes.CDLL(None), "environ")
+        pointers = (environ[index] for index in itertools.count())
+        entries = [os.fsdecode(entry) for entry in itertools.takewhile(lambda entry: entry is not None, pointers)]
+    except (ImportError, OSError, ValueError):
+        return None
+    return {name: value for name, _, value in (entry.partition("=") for entry in entries) if name}
 
 
 def children_of(thread_id: int | None, since: float) -> list[int]:

@@ -197,6 +197,23 @@ def outside_job(call: Callable[[], T]) -> T:
         of_async_job.reset(token)
 
 
+def of_process() -> Scope:
+    """Return a scope for what all jobs share. It is closed from the start, and nothing stops it."""
+    scope = Scope()
+    scope.closed = True
+    return scope
+
+
+def for_process(call: Callable[[], T]) -> T:
+    """Return what `call` returns. No job adopts the programs that it starts, although they are this thread's children."""
+
+    def run() -> T:
+        here.scope = of_process()
+        return call()
+
+    return outside_job(run)
+
+
 def _leave_job() -> None:
     here.scope, here.runs_jobs = None, False
     of_async_job.set(None)

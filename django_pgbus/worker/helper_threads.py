@@ -98,6 +98,12 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, tidies_it
             _set_aside(scope, thread, displaced, tenants)
 
 
+def run_for_no_job(call: Callable[[], T]) -> T:
+    """Run a call of a background thread or task in an executor's thread. No sweep closes a connection meanwhile."""
+    with _executing.in_use:
+        return call()
+
+
 def _enter_tenants(scope: Scope) -> dict[str, tuple[Any, bool]]:
     """Select the job's tenants (django-tenants) and return those that were selected before."""
     before = {each.alias: _tenant(each) for each in connections.all(initialized_only=True) if _has_tenants(each)}

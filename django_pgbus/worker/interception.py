@@ -8,25 +8,25 @@ calls from outside a job through unchanged.
 from __future__ import annotations
 
 import inspect
-import os
 import subprocess
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import CancelledError, ThreadPoolExecutor
+from concurrent.futures import CancelledError, ProcessPoolExecutor, ThreadPoolExecutor
 from functools import partial, wraps
 from multiprocessing.process import BaseProcess
 from typing import Any, Final
 
 import psycopg
 from asgiref.sync import SyncToAsync
+from django.db import connections
 from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, mark_changed, state_of
 from django_pgbus.tasks import programs
-from django_pgbus.tasks.scope import Scope, current, here, outside_job
+from django_pgbus.tasks.scope import Scope, current, for_process, here, of_process, outside_job
 from django_pgbus.worker import helper_threads
 
 _installed: Final = threading.Event()
@@ -41,11 +41,16 @@ def install() -> None:
         _installed.set()
         _wrap(subprocess.Popen, "__init__", _start_program)
         _wrap(BaseProcess, "start", _start_process)
+        _wrap(ProcessPoolExecutor, "__init__", _create_process_pool)
+        _wrap(ProcessPoolExecutor, "submit", _submit_to_process_pool)
+        _wrap(threading.Thread, "__init__", _create_thread)
+        _watch_daemon_flag()
         _wrap(threading.Thread, "start", _start_thread)
         _wrap(ThreadPoolExecutor, "submit", _submit)
         _wrap(psycopg.Connection, "wait", _wait)
         _wrap(psycopg.Cursor, "execute", _execute)
         _wrap(psycopg.Cursor, "executemany", _execute)
+        _wrap(psycopg.Cursor, "stream", _execute)
         _wrap(psycopg.ServerCursor, "execute", _declare)
         connection_created.connect(_connected, dispatch_uid="pgbus.interception")
 
@@ -72,10 +77,8 @@ def _refuse_if_outlived(scope: Scope) -> None:
 
 def _start_program(scope: Scope, original: Any, popen: Any, /, *args: Any, **kwargs: Any) -> None:
     _refuse_if_outlived(scope)
-    env = kwargs.get("env")
-    # `env` is Popen's eleventh parameter. An environment without PATH is minimal on purpose, and stays so.
-    if len(args) < 11 and (env is None or "PATH" in env):
-        kwargs["env"] = {**(os.environ if env is None else env), programs.MARK: scope.mark()}
+    if len(args) < 11 and (scope.stopped or not scope.closed):  # `env` is Popen's eleventh parameter.
+        kwargs["env"] = programs.marked_environment(kwargs.get("env"), scope.mark())
     try:
         original(popen, *args, **kwargs)
     finally:
@@ -89,7 +92,36 @@ def _start_process(scope: Scope, original: Any, process: Any, /) -> None:
     scope.add_program(process.pid)
 
 
+def _create_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> None:
+    original(executor, *args, **kwargs)
+    executor.pgbus_scope = scope
+
+
+def _submit_to_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> Any:
+    submit = partial(original, executor, *args, **kwargs)  # It starts the pool's processes when they are first needed.
+    return submit() if getattr(executor, "pgbus_scope", None) is scope else for_process(submit)
+
+
+def _create_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> None:
+    original(thread, *args, **kwargs)
+    # `thread.daemon` does not tell: a thread inherits the flag from the worker's thread that creates it.
+    thread.pgbus_of_job = not kwargs.get("daemon")
+
+
+def _watch_daemon_flag() -> None:
+    flag = vars(threading.Thread)["daemon"]
+
+    def set_flag(thread: Any, daemon: object) -> None:
+        flag.fset(thread, daemon)
+        if hasattr(thread, "pgbus_of_job"):
+            thread.pgbus_of_job = not daemon
+
+    setattr(threading.Thread, "daemon", flag.setter(set_flag))  # noqa: B010 - The type stubs declare a bool.
+
+
 def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
+    if not getattr(thread, "pgbus_of_job", False):  # A daemon, or created outside a job: it may serve other jobs.
+        scope = of_process()
     run, was_replaced = thread.run, "run" in vars(thread)
 
     def run_in_scope() -> None:
@@ -111,13 +143,20 @@ def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwa
 def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args: Any, **kwargs: Any) -> Any:
     if type(executor).__name__ == "InterpreterPoolExecutor":  # It pickles the call.
         return original(executor, function, *args, **kwargs)
-    call = partial(
-        helper_threads.run_for,
-        scope,
-        partial(function, *args, **kwargs),
-        before_stop=not scope.stopped and not scope.closed,
-        tidies_itself=executor is SyncToAsync.single_thread_executor,
-    )
+    call = partial(function, *args, **kwargs)
+    if scope.closed:  # A background thread or task. There is no job whose end could close the call's session.
+        call = partial(helper_threads.run_for_no_job, call)
+    else:
+        # Replacing a connection that an initializer has prepared would lose its settings.
+        if getattr(executor, "_initializer", None) is None:
+            call = partial(_with_tracked_sessions, call)
+        call = partial(
+            helper_threads.run_for,
+            scope,
+            call,
+            before_stop=not scope.stopped,
+            tidies_itself=executor is SyncToAsync.single_thread_executor,
+        )
     return outside_job(partial(original, executor, call))  # A thread that this starts will serve other jobs too.
 
 
@@ -129,10 +168,23 @@ def _connected(*, connection: Any, **kwargs: Any) -> None:
         return
     if not here.runs_jobs:
         helper_threads.note_connected(connection, scope)
+    if _track(connection):
+        cancelling.end_with_client(connection.connection)
+
+
+def _with_tracked_sessions(call: Callable[[], Any]) -> Any:
+    for connection in connections.all(initialized_only=True):  # A call that belonged to no job may have opened them.
+        _track(connection)
+    return call()
+
+
+def _track(connection: Any) -> bool:
+    """Begin to record changes of a connection's session. Return whether they were not recorded before."""
     session = connection.connection
     if isinstance(session, psycopg.Connection) and state_of(session) is None:
         vars(session)["pgbus_state"] = SessionState(has_tenants=hasattr(connection, "set_schema_to_public"))
-        cancelling.end_with_client(session)
+        return True
+    return False
 
 
 def _wait(scope: Scope, original: Any, session: Any, /, *args: Any, **kwargs: Any) -> Any:

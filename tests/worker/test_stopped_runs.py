@@ -116,7 +116,7 @@ def query_in_a_thread(name):
     thread.join()
 
 
-async def aprogram(name):
+async def async_program(name):
     process = await asyncio.create_subprocess_shell(script(name))
     try:
         await process.wait()
@@ -132,7 +132,7 @@ async def aquery_in_a_thread(name):
     await asyncio.to_thread(query, name)
 
 
-async def aprograms_in_a_thread(name):
+async def async_programs_in_a_thread(name):
     await asyncio.to_thread(lambda: [program(name) for _ in range(3)])
 
 
@@ -219,10 +219,10 @@ def test_the_clean_up_of_a_run_that_timed_out_is_left_to_finish(worker):
     assert (here.folder / "cleaned").exists()
 
 
-@pytest.mark.parametrize("what", ["aprogram", "aprograms_in_a_thread", "aquery", "aquery_in_a_thread"])
+@pytest.mark.parametrize("what", ["async_program", "async_programs_in_a_thread", "aquery", "aquery_in_a_thread"])
 def test_an_async_run_that_is_cancelled(worker, what):
     job = worker.start(astarts, what, "stopped")
-    worker.start(astarts, "aprogram", "other")
+    worker.start(astarts, "async_program", "other")
     until(lambda: running("stopped") and running("other"))
     job.hand_back = True
     worker.coroutines.cancel(job)

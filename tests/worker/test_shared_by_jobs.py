@@ -1,0 +1,118 @@
+"""What jobs share does not belong to the job that happened to start it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import multiprocessing
+import os
+import subprocess
+import threading
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+
+import pytest
+from django.db import connection, connections
+
+from django_pgbus.postgres import leftovers
+from django_pgbus.tasks.scope import Scope, here
+from django_pgbus.worker import helper_threads, interception
+from tests.line import COMMITTED
+from tests.sessions import PATIENCE, execute, until
+
+pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
+
+
+@contextlib.contextmanager
+def a_job():
+    interception.install()
+    scope = here.scope = Scope(threading.current_thread())
+    try:
+        yield scope
+    finally:
+        here.scope = None
+        scope.finish()
+        helper_threads.release(scope)
+        helper_threads.sweep(idle=False)
+
+
+@pytest.fixture
+def executor():
+    with ThreadPoolExecutor(1) as executor:
+        yield executor
+        executor.submit(connections.close_all).result(PATIENCE)
+
+
+@pytest.mark.parametrize("daemon", [True, None])
+def test_a_background_loop_keeps_its_session_between_calls(executor, daemon):
+    async def select_and_look():
+        await loop.run_in_executor(executor, execute, "SET search_path TO acme")
+        return await loop.run_in_executor(executor, execute, "SELECT current_setting('search_path')")
+
+    loop = asyncio.new_event_loop()
+    with a_job():
+        thread = threading.Thread(target=loop.run_forever, daemon=daemon)
+        thread.start()
+    try:
+        with a_job():
+            assert asyncio.run_coroutine_threadsafe(select_and_look(), loop).result(PATIENCE) == [("acme",)]
+    finally:
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join(PATIENCE)
+        loop.close()
+
+
+def test_a_stopped_job_leaves_a_shared_process_pool_alone():
+    with ProcessPoolExecutor(1, mp_context=multiprocessing.get_context("spawn")) as pool:
+        with a_job() as scope:
+            pid = pool.submit(os.getpid).result(PATIENCE)
+            scope.stop()
+        assert pool.submit(os.getpid).result(PATIENCE) == pid
+
+
+@pytest.mark.parametrize("by_attribute", [False, True])
+def test_a_stopped_job_leaves_the_statement_of_a_daemon_thread_alone(by_attribute):
+    def work():
+        with contextlib.closing(connection):
+            rows.extend(execute("SELECT 1 FROM pg_advisory_xact_lock(4712)"))
+
+    rows = []
+    execute("SELECT pg_advisory_lock(4712)")
+    try:
+        with a_job() as scope:
+            thread = threading.Thread(target=work, daemon=None if by_attribute else True)
+            if by_attribute:
+                thread.daemon = True
+            thread.start()
+            until(lambda: execute("SELECT 1 FROM pg_locks WHERE objid = 4712 AND NOT granted"))
+            scope.stop()
+    finally:
+        execute("SELECT pg_advisory_unlock(4712)")
+    thread.join(PATIENCE)
+    assert rows == [(1,)]
+
+
+@pytest.mark.parametrize("as_bytes", [False, True])
+def test_a_program_gets_its_environment(monkeypatch, as_bytes):
+    monkeypatch.setenv("COLOUR", "red")
+    os.putenv("COLOUR", "blue")
+    with a_job():
+        output = subprocess.check_output(["/bin/sh", "-c", "echo $COLOUR"], env=os.environb if as_bytes else None)
+    assert output == (b"red\n" if as_bytes else b"blue\n")
+
+
+def test_a_streamed_statement_counts_as_a_change(executor):
+    def stream():
+        connection.ensure_connection()
+        list(connection.connection.cursor().stream("SELECT set_config('app.tenant', 'acme', false)"))
+        return leftovers.is_changed(connections["default"])
+
+    with a_job():
+        assert executor.submit(stream).result(PATIENCE)
+
+
+def test_a_session_that_was_opened_outside_a_job_is_reset(executor):
+    look = "SELECT current_setting('search_path')"
+    before = executor.submit(execute, look).result(PATIENCE)
+    with a_job():
+        executor.submit(execute, "SET search_path TO acme").result(PATIENCE)
+    assert executor.submit(execute, look).result(PATIENCE) == before
