@@ -92,9 +92,19 @@ def _start_process(scope: Scope, original: Any, process: Any, /) -> None:
     scope.add_program(process.pid)
 
 
+def _is_importing() -> bool:
+    """Return whether the caller runs as part of an import. A job may be the first to import a module that all jobs use."""
+    frame = inspect.currentframe()
+    while frame is not None:
+        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") not in {"__main__", "__mp_main__"}:
+            return True
+        frame = frame.f_back
+    return False
+
+
 def _create_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> None:
     original(executor, *args, **kwargs)
-    executor.pgbus_scope = scope
+    executor.pgbus_scope = None if _is_importing() else scope
 
 
 def _submit_to_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> Any:
@@ -105,7 +115,7 @@ def _submit_to_process_pool(scope: Scope, original: Any, executor: Any, /, *args
 def _create_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> None:
     original(thread, *args, **kwargs)
     # `thread.daemon` does not tell: a thread inherits the flag from the worker's thread that creates it.
-    thread.pgbus_of_job = not kwargs.get("daemon")
+    thread.pgbus_of_job = not kwargs.get("daemon") and not _is_importing()
 
 
 def _watch_daemon_flag() -> None:
@@ -114,7 +124,7 @@ def _watch_daemon_flag() -> None:
     def set_flag(thread: Any, daemon: object) -> None:
         flag.fset(thread, daemon)
         if hasattr(thread, "pgbus_of_job"):
-            thread.pgbus_of_job = not daemon
+            thread.pgbus_of_job = not daemon and not _is_importing()
 
     setattr(threading.Thread, "daemon", flag.setter(set_flag))  # noqa: B010 - The type stubs declare a bool.
 

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import multiprocessing
 import os
+import runpy
 import subprocess
 import threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
@@ -66,6 +67,18 @@ def test_a_stopped_job_leaves_a_shared_process_pool_alone():
         with a_job() as scope:
             pid = pool.submit(os.getpid).result(PATIENCE)
             scope.stop()
+        assert pool.submit(os.getpid).result(PATIENCE) == pid
+
+
+def test_a_process_pool_of_a_module_that_the_job_imported_is_shared(tmp_path):
+    module = tmp_path / "pools.py"
+    module.write_text("pool = Executor(1, mp_context=context)")
+    with a_job() as scope:
+        names = {"Executor": ProcessPoolExecutor, "context": multiprocessing.get_context("spawn")}
+        pool = runpy.run_path(str(module), names)["pool"]
+        pid = pool.submit(os.getpid).result(PATIENCE)
+        scope.stop()
+    with pool:
         assert pool.submit(os.getpid).result(PATIENCE) == pid
 
 
