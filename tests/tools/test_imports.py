@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 # Django loads these after django.setup(), and they define or import models.
-NEED_SETTINGS = {"admin", "migrations", "models", "templatetags", "urls", "views"}
+NEED_SETTINGS = {"admin", "fixtures", "migrations", "models", "templatetags", "urls", "views"}
 
 
 def test_modules_without_models_import_without_settings():
