@@ -186,7 +186,9 @@ class RunWorker:
         self.log_file = folder / f"worker-{time.monotonic_ns()}.log"
         self._known: set[int] = set()
         said = {"database": database, "pgbus": {}, **said}
-        variables = {name: text for name, text in os.environ.items() if name != "DATABASE_URL"}
+        # The database is given explicitly, and may be on a server of the test's own.
+        dropped = {"DATABASE_URL", "PGBUS_DATABASES_UNDER_TEST"}
+        variables = {name: text for name, text in os.environ.items() if name not in dropped}
         variables |= {
             "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
             "PGBUS_TEST_WORKER": json.dumps(said),

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import secrets
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from unittest import mock
 
 import psycopg
 from django.core.management import call_command
@@ -50,7 +52,8 @@ def own_server(place: Path | None = None, options: Mapping[str, str] = SETTINGS)
     wrapper = load_backend(server.settings["ENGINE"]).DatabaseWrapper(server.settings, "default")
     connections["default"] = wrapper
     try:
-        call_command("migrate", verbosity=0)
+        with mock.patch.dict(os.environ):  # `migrate` would replace the exported names of the test databases.
+            call_command("migrate", verbosity=0)
         prepare_runs()
         yield server
     finally:

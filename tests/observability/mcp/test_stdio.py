@@ -163,8 +163,9 @@ import django_pgbus.admin, django_pgbus.checks, django_pgbus.worker.run, django_
 load_command_class("django_pgbus", "pgbus_mcp")
 print([name for name in sys.modules if name.partition(".")[0] in {"mcp", "pydantic", "starlette", "anyio"}])
 """
+    with_admin = environment() | {"DJANGO_SETTINGS_MODULE": "tests.settings"}
     done = subprocess.run(
-        [sys.executable, "-c", code], cwd=ROOT, env=environment(), capture_output=True, text=True, check=True
+        [sys.executable, "-c", code], cwd=ROOT, env=with_admin, capture_output=True, text=True, check=True
     )
     assert done.stdout.strip() == "[]"
 
