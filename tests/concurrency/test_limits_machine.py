@@ -43,7 +43,7 @@ from tests.line import COMMITTED, LEASE, claim, fail, give_up, hand_back, releas
 from tests.sessions import execute
 from tests.tiers import examples
 
-EXAMPLES = examples(full=300)
+EXAMPLES = examples(full=300, quick=6)
 TABLES = (
     "pgbus_messages, pgbus_delayed, pgbus_archive, pgbus_dead_letters, pgbus_levels, pgbus_queue_states, "
     "pgbus_semaphores, pgbus_semaphore_slots, pgbus_blocked_executions, pgbus_uniqueness_keys"
