@@ -206,6 +206,7 @@ def test_a_key_is_told_only_to_whoever_may_see_locks(places: Places, login: Logi
 
 
 @pytest.mark.parametrize("query", [{}, {"q": "import"}, {"q": "k1"}, {"q": "17"}])
+@pytest.mark.extended
 def test_it_asks_as_often_for_many_rows_as_for_few(query: dict[str, str], admin_client: Client) -> None:
     def asked() -> list[str]:
         with CaptureQueriesContext(connection) as queries:

@@ -341,6 +341,7 @@ def queries(client: Client, *addresses: str) -> list[int]:
     return numbers
 
 
+@pytest.mark.extended
 def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_client: Client) -> None:
     batch = rows.a_batch(1, callbacks=rows.callbacks())
     members = a_member_everywhere(batch)

@@ -17,7 +17,7 @@ from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, D
 from tests.admin import rows
 from tests.admin.stream_rows import a_group, a_stream
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 WORK = "'tests.admin.tasks.import_order', 'default', '{\"args\": [1], \"kwargs\": {}}'::json"
 SEED = [

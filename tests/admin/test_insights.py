@@ -169,6 +169,7 @@ def test_only_whoever_may_see_it_does(login: Login) -> None:
     assert Client().get(address()).status_code == 302
 
 
+@pytest.mark.extended
 def test_it_asks_as_often_for_many_as_for_none(admin_client: Client) -> None:
     def asked() -> int:
         ContentType.objects.clear_cache()

@@ -168,6 +168,7 @@ def test_without_any_key_the_page_says_so(admin_client: Client) -> None:
     assert "No slot is held and no job is parked." in text
 
 
+@pytest.mark.extended
 def test_as_many_questions_for_a_thousand_keys_as_for_one(admin_client: Client) -> None:
     asked = []
     for number in (1, 1000):

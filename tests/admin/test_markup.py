@@ -17,7 +17,7 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.markup import EVIL, harmless
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 SHORT = "<script>x</script>"
 

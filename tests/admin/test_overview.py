@@ -441,6 +441,7 @@ def asked(client: Client) -> int:
     return len(queries)
 
 
+@pytest.mark.extended
 def test_it_asks_as_often_for_many_as_for_none(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
     a_group(a_stream("first"), "totals")

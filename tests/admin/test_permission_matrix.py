@@ -284,6 +284,7 @@ def test_a_confirmed_decision_is_refused_to_those_who_may_not(who: Who, forms: d
 
 
 @pytest.mark.usefixtures("every")
+@pytest.mark.extended
 def test_a_confirmed_decision_is_carried_out_for_a_superuser(forms: dict[Page, dict[str, str]]) -> None:
     person, before, wrong = Person(Who.SUPERUSER), contents(), []
     for page, form in forms.items():

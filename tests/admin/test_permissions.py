@@ -139,6 +139,7 @@ def test_every_decision_has_a_url_of_its_own() -> None:
     assert pages == {"changelist", "add", "change", "delete", "history", "entry", *(page for _, page in DECISIONS)}
 
 
+@pytest.mark.extended
 def test_an_id_that_cannot_be_is_that_of_no_row(places: Places, admin_client: Client) -> None:
     paths = set()
     for id in ("a\x00b", "9" * 30, "x"):

@@ -54,7 +54,7 @@ from tests.line import (
 from tests.races.guards import as_if_it_died_before_it_looked
 from tests.sessions import execute
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 
 def test_the_guard_sees_an_inversion() -> None:

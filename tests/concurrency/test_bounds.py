@@ -21,7 +21,7 @@ from tests.jobs import noop
 from tests.line import COMMITTED, long_up, state, succeed  # noqa: F401
 from tests.races.guards import as_if_it_died_before_it_looked, started
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 
 def undeclared(key: str, *args: Any) -> None: ...

@@ -85,6 +85,8 @@ from django_pgbus.testing import (
     run_enqueued,
 )
 
+pytestmark = pytest.mark.extended
+
 GOOD = {"order_id": "17", "customer_id": "3", "placed_on": "1997-01-18", "quantity": "2", "amount": "29.73"}
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
 SAMPLE = Path(rows.__file__).resolve().parents[1] / "orders_sample.csv"

@@ -152,6 +152,7 @@ def test_what_a_rolled_back_transaction_made_is_gone_and_made_again():
 
 @pytest.mark.parametrize("how_many", [35, 1000, 2500])
 @pytest.mark.parametrize("inside", [False, True])
+@pytest.mark.extended
 def test_many_across_partitions_make_all_of_them_first(how_many, inside):
     log = made(partition_size=10)
     with CaptureQueriesContext(connection) as queries:

@@ -18,7 +18,10 @@ from tests.streams.following import a_group, a_stream
 from tests.worker.doctors import complaint, complaints, message
 from tests.worker.doctors import healthy as healthy
 
-pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
+pytestmark = [
+    pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
+    pytest.mark.extended,
+]
 
 
 def broken(*statements):

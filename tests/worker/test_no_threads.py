@@ -50,6 +50,7 @@ def test_a_sync_job_stays_in_the_buffer_and_it_is_said_once(monkeypatch):
     assert ran.wait(PATIENCE)
 
 
+@pytest.mark.extended
 def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
     first, second = int(jobs.anote.enqueue(1).id), int(jobs.noop.enqueue().id)
     with contextlib.ExitStack() as scarcity:
