@@ -10,7 +10,7 @@ from django.apps import apps
 from django.core.management.color import no_style
 from django.db import connections
 from django.db.models.signals import post_migrate
-from django.test import TransactionTestCase, testcases
+from django.test import TestCase, TransactionTestCase, testcases
 
 from django_pgbus.streams import stream
 
@@ -24,10 +24,20 @@ USED_TABLES = """
 """
 KEPT_TABLES = {"auth_permission", "django_content_type"}  # Tests only read them, and Django would fill them again.
 
+flushed = set()  # aliases that have lost the subscriptions and streams that `migrate` created
+
 
 def pytest_collection_finish():
     """Exclude the collected tests from garbage collection: they live until the end anyway."""
     gc.freeze()
+
+
+def run_pgbus_receivers(alias):
+    """Run the `post_migrate` receivers of pgbus, as `flush` would."""
+    config = apps.get_app_config("pgbus")
+    for receiver in post_migrate._live_receivers(config)[0]:
+        if "django_pgbus" in receiver.__module__:
+            receiver(using=alias)
 
 
 def reset_pgbus(*, db, **kwargs):
@@ -36,11 +46,8 @@ def reset_pgbus(*, db, **kwargs):
 
     A test that uses a stream creates it, or its first append does.
     """
-    config = apps.get_app_config("pgbus")
-    ours = [receiver for receiver in post_migrate._live_receivers(config)[0] if "django_pgbus" in receiver.__module__]
     with mock.patch.dict(stream.streams, clear=True):
-        for receiver in ours:
-            receiver(using=db)
+        run_pgbus_receivers(db)
 
 
 def truncate_used_tables(test):
@@ -51,13 +58,24 @@ def truncate_used_tables(test):
             cursor.execute(USED_TABLES, [list(tables)])
             used = [name for (name,) in cursor.fetchall()]
         connection.ops.execute_sql_flush(connection.ops.sql_flush(no_style(), used, allow_cascade=True))
+        flushed.add(alias)
         if test.available_apps is None:  # Otherwise Django sends post_migrate before the next such test instead.
             reset_pgbus(db=alias)
 
 
 @pytest.fixture(scope="session", autouse=True)
 def _cheap_flush():
+    enter_atomics = TestCase._enter_atomics.__func__
+
+    def restore_then_enter_atomics(cls):
+        """Tests that roll back expect a freshly migrated database, and xdist may run them after one that commits."""
+        for alias in flushed.intersection(cls._databases_names(include_mirrors=False)):
+            flushed.remove(alias)
+            run_pgbus_receivers(alias)
+        return enter_atomics(cls)
+
     with (
+        mock.patch.object(TestCase, "_enter_atomics", classmethod(restore_then_enter_atomics)),
         mock.patch.object(TransactionTestCase, "_fixture_teardown", truncate_used_tables),
         mock.patch.object(testcases, "emit_post_migrate_signal", reset_pgbus),
     ):
