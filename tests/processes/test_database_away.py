@@ -189,6 +189,7 @@ def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runwo
     assert worker.stop() == 0
 
 
+@pytest.mark.slow
 def test_a_worker_that_waits_for_its_database_obeys(server, runworker_there):
     server.stop()
     worker = runworker_there()

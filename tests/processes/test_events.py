@@ -68,7 +68,7 @@ def claim(event):
 # --- longer than a lease ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("topic", ["slow.sync", "slow.async"])
+@pytest.mark.parametrize("topic", ["slow.sync", pytest.param("slow.async", marks=pytest.mark.slow)])
 def test_a_handler_three_times_as_long_as_its_lease_runs_once(topic, worker):
     """Its message is renewed, and its claim with it; a duplicate that comes meanwhile is skipped."""
     w = worker("--threads=2", "--processes=2", processes=2)
@@ -245,6 +245,7 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
     ("name", "said"),
     [("removed", "removed"), ("not_subscribed", 'Was @subscribe("...") taken away?'), ("Mail.gone.far", "gone")],
 )
+@pytest.mark.slow
 def test_an_event_for_a_handler_that_is_gone_fails_and_dies_with_a_reason(name, said, worker):
     """It was renamed or removed while events were on their way: attempts, and then a dead letter that says why."""
     w = worker()

@@ -196,6 +196,7 @@ SESSION = {
 
 @pytest.mark.parametrize("options", SESSION.values(), ids=SESSION.keys())
 @pytest.mark.needs_session("sets up its sessions by `options`, which PgBouncer refuses")
+@pytest.mark.slow
 def test_what_the_database_sets_for_every_session_disturbs_no_worker(runworker, options):
     worker = runworker("--processes=2", "--threads=4", database_more={"OPTIONS": {"options": options, "pool": False}})
     children = worker.ready(2)

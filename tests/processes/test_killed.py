@@ -83,6 +83,7 @@ def test_without_a_supervisor_the_children_finish_what_runs_and_leave(runworker)
     assert value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL") == 0
 
 
+@pytest.mark.slow
 def test_without_a_supervisor_a_job_that_outlasts_the_grace_runs_again_after_its_lease(runworker):
     worker = runworker("--threads=1", "--grace=0.5", pgbus={"VISIBILITY_TIMEOUT": 4})
     (child,) = worker.ready()

@@ -203,7 +203,9 @@ def test_what_ignores_the_grace_is_handed_back_once_its_process_is_gone(follow):
 
 
 @COMMITTED
-@pytest.mark.parametrize("group", ["entries", "batches", "asleep", "atomic"])
+@pytest.mark.parametrize(
+    "group", ["entries", *(pytest.param(group, marks=pytest.mark.slow) for group in ("batches", "asleep", "atomic"))]
+)
 def test_a_handler_three_times_as_long_as_its_lease_keeps_it(group, follow):
     worker = follow("*/" + group, processes=2)
     appended(3, n2={"seconds": 3 * LEASE})
@@ -262,7 +264,7 @@ def test_an_entry_that_does_not_end_at_its_timeout_ends_its_process_and_dies_at_
 # --- the database ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("group", ["entries", "atomic"])
+@pytest.mark.parametrize("group", [pytest.param("entries", marks=pytest.mark.slow), "atomic"])
 @pytest.mark.needs_session("restarts a server of its own, before which no pooler stands")
 def test_the_database_restarts_in_the_middle(group, server, runworker_there):
     follow = following(runworker_there)
@@ -299,6 +301,7 @@ def test_two_processes_share_a_group(follow):
 
 
 @COMMITTED
+@pytest.mark.slow
 def test_several_groups_follow_one_stream_each_at_its_own_pace(follow):
     worker = follow("steps/entries,steps/others")
     appended(20, n3={"seconds": 5})
@@ -323,6 +326,7 @@ def test_a_group_that_was_never_there_begins_with_what_was_appended_before(follo
 
 
 @COMMITTED
+@pytest.mark.slow
 def test_a_burst_ends_when_it_has_caught_up_and_its_exit_code_tells(follow):
     appended(300)
     assert follow("*/entries", "--burst", processes=2).wait() == 0

@@ -237,6 +237,7 @@ def test_a_hard_timeout_fails_its_job_and_hands_the_others_back():
     ]
 
 
+@pytest.mark.slow
 def test_a_recycled_process_is_replaced_without_delay():
     with running("returns", argument="66") as run:
         eventually(lambda: len(run.starts) >= 3)
@@ -249,6 +250,7 @@ def test_a_recycled_process_is_replaced_without_delay():
 @pytest.mark.parametrize(
     ("main", "told"), [("declares", ["True", "False", "False"]), ("dies_once", ["True", "True", "False"])]
 )
+@pytest.mark.slow
 def test_a_replacement_declares_only_what_no_process_has_declared_yet(main, told, tmp_path):
     """It may be of an old version by now: what it would write is what newer workers have replaced."""
     path = tmp_path / "told"
@@ -268,6 +270,7 @@ def test_what_one_process_has_declared_no_other_declares_again(tmp_path):
     assert path.read_text().split().count("True") <= 2
 
 
+@pytest.mark.slow
 def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
     with running("cannot_start") as run:
         eventually(lambda: len(run.ends) >= 4)
@@ -279,6 +282,7 @@ def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
     assert "w: ended" in status.not_ready[0]
 
 
+@pytest.mark.slow
 def test_demands_are_obeyed_while_a_restart_is_waited_for():
     with running("cannot_start") as run:
         eventually(lambda: len(run.ends) >= 3)
