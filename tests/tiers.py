@@ -17,6 +17,7 @@ import pytest
 from hypothesis import settings
 
 LATER_TIERS = frozenset({"extended", "mutation", "processes", "browser", "slow"})
+LONG_TIMEOUT_SECONDS = 300
 FULL_DEPTH = "PGBUS_TEST_FULL_DEPTH"  # In the environment, so that xdist workers and nested runs inherit it.
 
 
@@ -48,9 +49,30 @@ def pytest_report_header(config: pytest.Config) -> str | None:
     return f"To repeat the property tests of this run, pass --hypothesis-seed={seed}" if seed else None
 
 
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.option.all:
-        return
+@pytest.hookimpl(wrapper=True)  # After pytest-django has sorted the tests.
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
+    result = yield
+    if not config.option.all:
+        deselect_later_tiers(config, items)
+    spread_long_tests(items)
+    return result
+
+
+def spread_long_tests(items: list[pytest.Item]) -> None:
+    """Spread the tests that run a whole program over the run. At its end, one process would run them while the others idle."""
+    long = [item for item in items if item.get_closest_marker("processes") and timeout_of(item) >= LONG_TIMEOUT_SECONDS]
+    for item in long:
+        items.remove(item)
+    for number, item in enumerate(long):
+        items.insert(number * len(items) // len(long), item)
+
+
+def timeout_of(item: pytest.Item) -> float:
+    mark = item.get_closest_marker("timeout")
+    return mark.args[0] if mark else 0
+
+
+def deselect_later_tiers(config: pytest.Config, items: list[pytest.Item]) -> None:
     chosen_by_hand = config.option.markexpr or config.args_source is pytest.Config.ArgsSource.ARGS
     excluded = {"slow"} if chosen_by_hand else LATER_TIERS
     kept, deselected = [], []
