@@ -59,7 +59,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def spread_long_tests(items: list[pytest.Item]) -> None:
-    """Spread the tests that run a whole program over the run. At its end, one process would run them while the others idle."""
+    """Spread the longest tests over the run. If they came last, one process would run them while the others idle."""
     long = [item for item in items if item.get_closest_marker("processes") and timeout_of(item) >= LONG_TIMEOUT_SECONDS]
     for item in long:
         items.remove(item)
