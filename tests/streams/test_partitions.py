@@ -53,7 +53,7 @@ def test_a_new_partition_is_like_the_first():
                          FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
                          WHERE attrelid = pg_class.oid AND attnum > 0 ORDER BY attnum),
                    (SELECT count(*) FROM pg_index WHERE indrelid = pg_class.oid AND indisprimary),
-                   ARRAY(SELECT contype FROM pg_constraint WHERE conrelid = pg_class.oid AND contype <> 'n')
+                   ARRAY(SELECT contype FROM pg_constraint WHERE conrelid = pg_class.oid AND contype <> 'n' ORDER BY 1)
             FROM pg_class WHERE oid = %s::regclass
             """,
             [partitions.partition(log.id(), number)],
