@@ -43,11 +43,11 @@ def _inherited_environment() -> dict[str, str] | None:
         import ctypes
 
         environ = ctypes.POINTER(ctypes.c_char_p).in_dll(ctypes.CDLL(None), "environ")
-        pointers = (environ[index] for index in itertools.count())
-        entries = [os.fsdecode(entry) for entry in itertools.takewhile(lambda entry: entry is not None, pointers)]
+        # This line runs no Python code, so it keeps the GIL: no other thread can call os.putenv() and move the array.
+        entries = list(iter(map(environ.__getitem__, itertools.count()).__next__, None))
     except (ImportError, OSError, ValueError):
         return None
-    return {name: value for name, _, value in (entry.partition("=") for entry in entries) if name}
+    return {name: value for name, _, value in (os.fsdecode(entry).partition("=") for entry in entries) if name}
 
 
 def children_of(thread_id: int | None, since: float) -> list[int]:

@@ -8,6 +8,7 @@ import multiprocessing
 import os
 import runpy
 import subprocess
+import sys
 import threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
@@ -15,6 +16,7 @@ import pytest
 from django.db import connection, connections
 
 from django_pgbus.postgres import leftovers
+from django_pgbus.tasks import programs
 from django_pgbus.tasks.scope import Scope, here
 from django_pgbus.worker import helper_threads, interception
 from tests.line import COMMITTED
@@ -111,6 +113,26 @@ def test_a_program_gets_its_environment(monkeypatch, as_bytes):
     with a_job():
         output = subprocess.check_output(["/bin/sh", "-c", "echo $COLOUR"], env=os.environb if as_bytes else None)
     assert output == (b"red\n" if as_bytes else b"blue\n")
+
+
+def test_a_program_gets_a_whole_environment_while_another_thread_changes_it(monkeypatch):
+    """A thread switch is possible wherever Python code runs. The trace function acts as the other thread there."""
+    removed, kept = [f"REMOVED_{n}" for n in range(50)], [f"KEPT_{n}" for n in range(50)]
+    for name in removed + kept:
+        monkeypatch.setenv(name, "1")
+
+    def remove_one(frame, event, arg):
+        if removed and frame.f_locals.get("entry") == b"KEPT_0=1":
+            os.unsetenv(removed.pop())
+        return remove_one
+
+    before = sys.gettrace()
+    sys.settrace(remove_one)
+    try:
+        environment = programs.marked_environment(None, "mark")
+    finally:
+        sys.settrace(before)
+    assert set(kept) <= set(environment)
 
 
 def test_a_streamed_statement_counts_as_a_change(executor):
