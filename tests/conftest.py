@@ -22,6 +22,12 @@ USED_TABLES = """
       AND pg_table_is_visible(oid)
       AND (relkind = 'p' OR reltuples >= 0 OR pg_relation_size(oid) > 0)
 """
+# A rollback does not take back the positions that a test drew from a stream that `migrate` had created.
+RESTART_STREAM_POSITIONS = """
+    SELECT setval(oid, 1, false)
+    FROM pg_class
+    WHERE relname LIKE 'pgbus_stream_%_position' AND CASE WHEN relkind = 'S' THEN pg_sequence_last_value(oid) > 0 END
+"""
 KEPT_TABLES = {"auth_permission", "django_content_type"}  # Tests only read them, and Django would fill them again.
 
 flushed = set()  # aliases that have lost the subscriptions and streams that `migrate` created
@@ -63,15 +69,24 @@ def truncate_used_tables(test):
             reset_pgbus(db=alias)
 
 
+def restart_stream_positions(alias):
+    connection = connections[alias]
+    if connection.vendor == "postgresql" and not connection.in_atomic_block:  # Otherwise setUpTestData() may have appended.
+        with connection.cursor() as cursor:
+            cursor.execute(RESTART_STREAM_POSITIONS)
+
+
 @pytest.fixture(scope="session", autouse=True)
 def _cheap_flush():
     enter_atomics = TestCase._enter_atomics.__func__
 
     def restore_then_enter_atomics(cls):
         """Tests that roll back expect a freshly migrated database, and xdist may run them after one that commits."""
-        for alias in flushed.intersection(cls._databases_names(include_mirrors=False)):
-            flushed.remove(alias)
-            run_pgbus_receivers(alias)
+        for alias in cls._databases_names(include_mirrors=False):
+            if alias in flushed:
+                flushed.remove(alias)
+                run_pgbus_receivers(alias)
+            restart_stream_positions(alias)
         return enter_atomics(cls)
 
     with (
