@@ -67,7 +67,7 @@ def _is_written(level: int) -> bool:
 
 def asks_for_debug(handler: logging.Handler) -> bool:
     """Return whether the handler writes only when DEBUG is on."""
-    return any(type(one) is RequireDebugTrue for one in handler.filters)
+    return RequireDebugTrue in map(type, handler.filters)  # Called for every job, so it avoids a generator.
 
 
 def _is_stock(method: Any) -> bool:
