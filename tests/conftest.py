@@ -71,7 +71,9 @@ def truncate_used_tables(test):
 
 def restart_stream_positions(alias):
     connection = connections[alias]
-    if connection.vendor == "postgresql" and not connection.in_atomic_block:  # Otherwise setUpTestData() may have appended.
+    if (
+        connection.vendor == "postgresql" and not connection.in_atomic_block
+    ):  # Otherwise setUpTestData() may have appended.
         with connection.cursor() as cursor:
             cursor.execute(RESTART_STREAM_POSITIONS)
 
