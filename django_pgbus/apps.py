@@ -65,7 +65,7 @@ def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> N
     from django_pgbus.worker import sequences
 
     try:
-        apps.get_model("pgbus", "RunCount")
+        apps.get_model("pgbus", "Schedule")
     except LookupError:  # migrated back to before the newest table with a sequence
         return
     if using == database() and "plan" in kwargs:  # `flush` sends no plan, and leaves no rows.

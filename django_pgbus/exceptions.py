@@ -11,6 +11,8 @@ What can go wrong, for callers and inside a run.
     ├── InvalidStream         a stream that cannot be used as it is declared (also a ValueError)
     ├── StreamDoesNotExist    a stream that was not made yet, or is gone (also a LookupError)
     ├── ConsumeRefused        a stream cannot be consumed on this connection
+    ├── InvalidSchedule       a schedule that cannot be used as it is declared (also a ValueError)
+    ├── ScheduleDoesNotExist  there is no schedule with this name (also a LookupError)
     ├── JobNotUnique          another job holds the key of this one
     ├── ConcurrencyLimitExceeded  as many jobs of this key as allowed are there already
     ├── BatchError            a batch cannot be used like this
@@ -75,6 +77,18 @@ class StreamDoesNotExist(PgbusError, LookupError):
 
 class ConsumeRefused(PgbusError):
     """A stream cannot be consumed on this connection: a standby, or inside a transaction."""
+
+
+class InvalidSchedule(PgbusError, ValueError):
+    """A schedule cannot be used as it is declared. `field` names the argument that is wrong, if there is one."""
+
+    def __init__(self, message: str, *, field: str = "") -> None:
+        super().__init__(message)
+        self.field = field
+
+
+class ScheduleDoesNotExist(PgbusError, LookupError):
+    """There is no schedule with this name."""
 
 
 class JobNotUnique(PgbusError):

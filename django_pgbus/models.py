@@ -7,6 +7,7 @@ from django_pgbus.events.models import Subscription
 from django_pgbus.idempotency.models import EventCount, ProcessedEvent
 from django_pgbus.insights.models import RunCount
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
+from django_pgbus.schedules.models import Schedule, ScheduleVersion
 from django_pgbus.streams.models import (
     ConsumerGroup,
     Cursor,
@@ -39,6 +40,8 @@ __all__ = [
     "RangeLease",
     "RoutedEntry",
     "RunCount",
+    "Schedule",
+    "ScheduleVersion",
     "Semaphore",
     "Slot",
     "StreamLog",

@@ -66,7 +66,7 @@ event_failed = Signal()  # delivery, exception, delay (seconds until the next at
 event_skipped = Signal()  # delivery, reason (owned, completed, cached), age of the claim in seconds or None
 event_waits = Signal()  # delivery, delay: an earlier delivery of this only copy may still run; no attempt
 claim_taken_over = Signal()  # delivery (of the new holder), age in seconds: the holder before it had fallen silent
-handlers_not_loaded = Signal()  # app, module (handlers, streams), exception: it cannot be imported
+handlers_not_loaded = Signal()  # app, module (handlers, streams, tasks, schedules), exception: it cannot be imported
 subscriptions_declared = Signal()  # count; sent by workers at their start and after migrate
 subscription_removed = Signal()  # handler, patterns, by; sent by whoever removes
 stream_created = Signal()  # stream; sent by whoever makes it, before the commit
@@ -90,6 +90,14 @@ entries_redriven = Signal()  # count, by; sent by whoever does
 entries_discarded = Signal()  # count, by; sent by whoever does
 route_broken = Signal()  # handler (path), position, exception: the function of route_to failed; its queue is @unrouted
 key_broken = Signal()  # handler (path), position, exception: the key function failed, the entry waits for nobody
+slots_skipped = Signal()  # name (of the schedule), task (path), reason, slot (the last one), count (None: too many)
+schedule_failed = (
+    Signal()
+)  # name, task (path), count (schedules with this error), traceback, exc_info: it keeps its slot
+schedule_paused = Signal()  # name, paused (False: resumed), by; sent by the process that pauses or resumes
+schedule_not_discovered = (
+    Signal()
+)  # name: its module was first imported after the worker had started, so it does not fire
 backoff_broken = Signal()  # task (path), exception: the task's own backoff function failed
 leases_released = Signal()  # count: messages of silent workers went back into the line
 jobs_handed_back = Signal()  # count

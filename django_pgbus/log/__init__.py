@@ -5,7 +5,7 @@ Each record has an attribute `pgbus`, a dict of what the line is about: the sign
 event, or whatever else it names. Formatters that write JSON find their fields there.
 """
 
-from django_pgbus.log import events, jobs, streams, workers
+from django_pgbus.log import events, jobs, schedules, streams, workers
 from django_pgbus.log.records import FIELDS, LINES, RENAMED, logger
 
-__all__ = ["FIELDS", "LINES", "RENAMED", "events", "jobs", "logger", "streams", "workers"]
+__all__ = ["FIELDS", "LINES", "RENAMED", "events", "jobs", "logger", "schedules", "streams", "workers"]

@@ -8,6 +8,7 @@ ascending key. Rows it inserts itself do not count: nobody can wait for them but
 from typing import Final
 
 LOCK_ORDER: Final = {
+    "schedules": "Firing locks a schedule and then enqueues its job. It waits only briefly for the later locks.",
     "messages": "Settling a message is the exactly-once claim; without it nothing else may happen.",
     "delayed": "A task waits here or stands in the line, never both: the same claim.",
     "dead_letters": "A redrive takes the task from here into the line: the same claim.",
@@ -32,6 +33,7 @@ LOCK_ORDER: Final = {
     "stream_routed": "What was routed past the mark of the cursor above.",
     "levels": "Where workers look; written after commit, in a transaction of its own.",
     "queue_states": "A person's decision about one queue.",
+    "schedule_versions": "Renewed by workers, in a transaction of its own.",
     "workers": "A worker's own row, written by its beat after its messages.",
     "election": "Who is the dispatcher: the last thing a beat does.",
 }

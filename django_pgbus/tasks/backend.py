@@ -133,6 +133,19 @@ class PgbusBackend(BaseTaskBackend):
         with tracing.sending(about):
             return self._store(task, path, [_carrying(one, about) for one in arguments], joined())
 
+    def enqueue_payloads(
+        self, task: AnyTask, payloads: Sequence[Payload]
+    ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
+        """
+        Store one job per prepared payload, outside any batch. Internal: schedules use it.
+
+        A job that the task's constraints refuse is returned as its error, whatever `on_conflict` says.
+        """
+        self.validate_task(task)
+        for one in payloads:
+            check_arguments(task, one.args, one.kwargs)
+        return self._insert(task, checked_path(task), payloads, None, returns_refusals=True)
+
     def _store(
         self, task: AnyTask, path: str, arguments: Sequence[Payload], block: Block | None
     ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
@@ -144,7 +157,13 @@ class PgbusBackend(BaseTaskBackend):
         return self._insert(task, path, arguments, block)
 
     def _insert(
-        self, task: AnyTask, path: str, arguments: Sequence[Payload], block: Block | None
+        self,
+        task: AnyTask,
+        path: str,
+        arguments: Sequence[Payload],
+        block: Block | None,
+        *,
+        returns_refusals: bool = False,
     ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
         batch = None if block is None else block.id
         if not declares_any(task) and not (block is not None and block.keeps and not block.ended):
@@ -162,7 +181,9 @@ class PgbusBackend(BaseTaskBackend):
                 return list(kept)
         entered = lifecycle.enter(works)
         return [
-            self._entered(task, work, outcome, given)
+            refusals.enqueue_error(work, outcome)
+            if returns_refusals and not isinstance(outcome, outcomes.Enqueued)
+            else self._entered(task, work, outcome, given)
             for work, outcome, given in zip(works, entered, arguments, strict=True)
         ]
 

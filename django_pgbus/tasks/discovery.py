@@ -1,4 +1,4 @@
-"""Modules of the installed apps that declare something when they are imported: `handlers` and `streams`."""
+"""Import the modules of the installed apps that declare handlers, streams or schedules."""
 
 from __future__ import annotations
 

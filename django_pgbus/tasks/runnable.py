@@ -32,6 +32,7 @@ from django_pgbus.tasks.compat import (
     task_finished,
     task_started,
 )
+from django_pgbus.tasks.current import current_job
 from django_pgbus.tasks.listeners import is_heard, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
@@ -151,6 +152,10 @@ class RunnableTask(Runnable):
         if self.task.takes_context:
             return (TaskContext(task_result=cast(AnyTaskResult, self.subject_of(call))), *call.args)
         return call.args
+
+    def enter(self, call: Call) -> None:
+        """Make the job known to functions such as current_slot()."""
+        current_job.set(call.delivery)
 
     def begins(self, call: Call) -> None:
         """Send Django's signal."""

@@ -50,6 +50,7 @@ class Heart(ConnectedLoop):
         silent: Callable[[], None] = lambda: None,
         renew_more: Callable[[], None] = lambda: None,
         give_up_more: Callable[[], None] = lambda: None,
+        on_schedules_seen: Callable[[bool], None] = lambda has_schedules: None,
         streams: str = "",
     ) -> None:
         # What is not confirmed in time is given up by this thread, which must not wait for a host that does not answer.
@@ -69,6 +70,7 @@ class Heart(ConnectedLoop):
         self._beaten_at = float("inf")
         self._renew_more = renew_more
         self._give_up_more = give_up_more
+        self._on_schedules_seen = on_schedules_seen
         self._streams = streams
         self.is_dispatcher = False
         self.alive = False
@@ -161,6 +163,7 @@ class Heart(ConnectedLoop):
             lease=f"{self._plan.lease} seconds",
             **self._status(),
         )
+        self._on_schedules_seen(row.has_schedules)
         was = self.is_dispatcher
         if row.is_vacant and not row.is_dispatcher:
             term = f"{self._plan.lease} seconds"

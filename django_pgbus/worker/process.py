@@ -19,6 +19,8 @@ from django_pgbus import signals
 from django_pgbus.events import handlers, subscriptions
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
+from django_pgbus.schedules import registry as schedules
+from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks.executor import Executor, Outcome
 from django_pgbus.tasks.outcomes import PutOff
@@ -42,6 +44,7 @@ from django_pgbus.worker.plan import ProcessPlan
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
 from django_pgbus.worker.reporting import Reporter
 from django_pgbus.worker.reports import Reports
+from django_pgbus.worker.scheduler import Scheduler
 from django_pgbus.worker.shutdown import Demands, Level, demands
 
 CHECK: Final = 1.0  # seconds between looks at recycling
@@ -57,6 +60,8 @@ def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, rep
         asked.install(supervised=True)
     watch_supervisor(lambda: asked.ask(Level.DRAIN))
     handlers.autodiscover()
+    schedules.autodiscover()
+    schedules.registry.in_use_by_worker = True
     return Process(plan, worker, supervisor, reports, name, asked).run()
 
 
@@ -119,6 +124,7 @@ class Process:
             told=self._after_settlement,
             lost=self._armed,
         )
+        self._scheduler = Scheduler(plan)
         self._listener = Listener(self._hear, self._catch_up)
         self._heart = Heart(
             plan=plan,
@@ -134,6 +140,7 @@ class Process:
             silent=self._claim_nothing,
             renew_more=self._follower.renew,
             give_up_more=self._follower.give_up_unconfirmed,
+            on_schedules_seen=self._scheduler.table_has_rows,
             streams=self._follower.names,
         )
         self._deadlines = Deadlines(self._watch, self._run_is_stuck, self._heart.check)
@@ -151,6 +158,7 @@ class Process:
             self._completer,
             self._consumer,
             self._follower,
+            self._scheduler,
             self._listener,
             self._dispatcher,
             self._deadlines,
@@ -196,7 +204,9 @@ class Process:
         """Return whether line and streams were both seen empty since the last work: each may have filled the other."""
         if not (self._consumer.idle and self._follower.idle and not self._held and self._completer.idle):
             return False
-        stale = [loop for loop in (self._consumer, self._follower) if loop.empty_at < self._worked_at]
+        if (fired_at := self._scheduler.burst_done_at) is None:
+            return False
+        stale = [loop for loop in (self._consumer, self._follower) if loop.empty_at < max(self._worked_at, fired_at)]
         for loop in stale:
             loop.catch_up()
         return not stale
@@ -205,6 +215,7 @@ class Process:
 
     def _end(self, code: int) -> int:
         self._state = "draining"
+        self._scheduler.drain()
         self._consumer.drain()
         self._follower.drain()
         if code == RECYCLE:
@@ -262,8 +273,10 @@ class Process:
         streams = [note[1] for note in notes if note[0] == "stream"]
         if streams:
             self._follower.hear(streams)
-        if len(streams) < len(notes):
-            self._consumer.hear([note for note in notes if note[0] != "stream"])
+        if any(note[0] == SCHEDULES_CHANGED for note in notes):
+            self._scheduler.schedules_changed()
+        if jobs := [note for note in notes if note[0] not in ("stream", SCHEDULES_CHANGED)]:
+            self._consumer.hear(jobs)
 
     def _catch_up(self) -> None:
         self._consumer.catch_up()

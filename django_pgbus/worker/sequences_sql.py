@@ -42,6 +42,7 @@ HIGHEST = Statement(
                 ('pgbus_batch_counts', (SELECT max(id) FROM pgbus_batch_counts)),
                 ('pgbus_event_counts', (SELECT max(id) FROM pgbus_event_counts)),
                 ('pgbus_run_counts', (SELECT max(id) FROM pgbus_run_counts)),
+                ('pgbus_schedules', (SELECT max(id) FROM pgbus_schedules)),
                 ('pgbus_stream_exceptions', (SELECT max(id) FROM pgbus_stream_exceptions)),
                 ('pgbus_stream_groups', (SELECT max(id) FROM pgbus_stream_groups)),
                 ('pgbus_stream_keys', (SELECT max(id) FROM pgbus_stream_keys)),

@@ -31,7 +31,8 @@ BEAT = Statement(
                SELECT FROM pgbus_election AS election
                WHERE election.office = 'dispatcher'
                  AND election.until > statement_timestamp()
-           ) AS is_vacant
+           ) AS is_vacant,
+           (SELECT min(id) FROM pgbus_schedules) IS NOT NULL AS has_schedules
     """,
     locks=("workers", "election"),
 )
@@ -94,7 +95,8 @@ IN_USE = Statement(
            EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,
            EXISTS (SELECT FROM pgbus_uniqueness_keys) AS keys,
            (SELECT min(id) FROM pgbus_batches WHERE finished_at IS NULL) IS NOT NULL AS batches,
-           EXISTS (SELECT FROM pgbus_streams) AS streams
+           EXISTS (SELECT FROM pgbus_streams) AS streams,
+           EXISTS (SELECT FROM pgbus_schedule_versions) AS schedules_in_code
     """
 )
 

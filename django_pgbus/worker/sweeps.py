@@ -10,6 +10,7 @@ from django_pgbus.concurrency import sweeps as concurrency
 from django_pgbus.idempotency import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
 from django_pgbus.queues import sweeps
+from django_pgbus.schedules import sweeps as schedules
 from django_pgbus.streams import sweeps as streams
 from django_pgbus.tasks import sweeps as tasks
 from django_pgbus.worker import sequences, sql
@@ -58,6 +59,9 @@ SWEEPS: Final = (
     Sweep("purge failed entries", 300, streams.purge_dead, streams.BATCH, of="streams"),
     Sweep("drop old partitions", 60, streams.drop_old_partitions, of="streams"),
     Sweep("trim short logs", 60, streams.trim_tail, streams.BATCH, of="streams"),
+    Sweep("mark removed schedules", 10, schedules.mark_removed, schedules.BATCH, of="schedules_in_code"),
+    Sweep("purge removed schedules", 3600, schedules.purge_removed, schedules.BATCH),
+    Sweep("purge schedule versions", 3600, schedules.purge_versions, schedules.BATCH, of="schedules_in_code"),
     Sweep("purge dead letters", 300, sweeps.purge_dead_letters, sweeps.BATCH),
     Sweep("forget silent workers", 300, forget_silent_workers, sweeps.BATCH),
 )

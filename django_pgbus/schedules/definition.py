@@ -1,0 +1,107 @@
+"""A schedule as a user declares it, validated before any SQL."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, Literal, get_args
+
+from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.reprs import short_repr
+from django_pgbus.schedules.missed import Missed
+from django_pgbus.schedules.timing import Timing
+from django_pgbus.tasks import payload
+from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks.compat import AnyTask, Task
+from django_pgbus.tasks.lookup import checked_path, find_task
+
+Overlap = Literal["allow", "skip"]
+
+MAX_NAME_CHARS: Final = 200
+DEFAULT_MAX_MISSED: Final = 100
+MAX_MISSED_LIMIT: Final = 1000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """The task that a schedule enqueues. An option is None where the task's own value applies."""
+
+    path: str
+    backend: str | None = None
+    queue: str | None = None
+    priority: int | None = None
+
+    @classmethod
+    def of(cls, task: AnyTask) -> Target:
+        """Return the task's path and the options that `using()` changed. Raises InvalidTask."""
+        path = checked_path(task)
+        original = find_task(path)
+        return cls(
+            path=path,
+            backend=None if task.backend == original.backend else task.backend,
+            queue=None if task.queue_name == original.queue_name else task.queue_name,
+            priority=None if task.priority == original.priority else int(task.priority),
+        )
+
+    def load(self) -> AnyTask:
+        """Import the task and apply the options. Raises whatever importing it raises."""
+        options: dict[str, Any] = {"backend": self.backend, "queue_name": self.queue, "priority": self.priority}
+        return find_task(self.path).using(**{name: value for name, value in options.items() if value is not None})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Definition:
+    """Everything about a schedule that its author decides."""
+
+    name: str
+    target: Target
+    payload: str = field(repr=False)  # The arguments as JSON. They may be sensitive.
+    timing: Timing
+    missed: Missed
+    max_missed: int
+    overlap: Overlap
+
+
+def check_name(name: object) -> str:
+    """Return the name of a schedule, or raise InvalidSchedule."""
+    if not isinstance(name, str) or not name.strip() or len(name) > MAX_NAME_CHARS or not name.isprintable():
+        raise InvalidSchedule(
+            f"A schedule's name must be a string of 1 to {MAX_NAME_CHARS} printable characters, got {short_repr(name)}.",
+            field="name",
+        )
+    return name
+
+
+def check_task(task: object) -> None:
+    """Raise InvalidSchedule unless this is a task that can be scheduled."""
+    if not isinstance(task, Task):
+        raise InvalidSchedule(
+            f"Expected a task, got {type(task).__name__}. Decorate the function with @task, below @recurring.",
+            field="task",
+        )
+    if task.run_after is not None:
+        raise InvalidSchedule("A scheduled task runs at its slots. Remove run_after from using().", field="task")
+
+
+def check_policies(missed: object, max_missed: object, overlap: object) -> None:
+    """Raise InvalidSchedule if one of the policies has an unknown value."""
+    for name, value, choices in (("missed", missed, get_args(Missed)), ("overlap", overlap, get_args(Overlap))):
+        if value not in choices:
+            expected = ", ".join(map(repr, choices))
+            raise InvalidSchedule(f"{name} must be one of {expected}, got {short_repr(value)}.", field=name)
+    if type(max_missed) is not int or not 1 <= max_missed <= MAX_MISSED_LIMIT:
+        raise InvalidSchedule(
+            f"max_missed must be an integer from 1 to {MAX_MISSED_LIMIT}, got {short_repr(max_missed)}.",
+            field="max_missed",
+        )
+
+
+def encode_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any] | None) -> str:
+    """Return the arguments as JSON. Raises InvalidSchedule, or InvalidPayload as enqueue() would."""
+    if not isinstance(args, (list, tuple)):
+        raise InvalidSchedule(f"args must be a list or a tuple, got {type(args).__name__}.", field="args")
+    if kwargs is not None and not isinstance(kwargs, Mapping):
+        raise InvalidSchedule(f"kwargs must be a dict, got {type(kwargs).__name__}.", field="kwargs")
+    prepared = payload.prepare(args, dict(kwargs or {}))
+    check_arguments(task, prepared.args, prepared.kwargs)
+    return prepared.text

@@ -1,0 +1,107 @@
+"""
+Write the schedules in this process's code to the table, while workers with other code may be running.
+
+The schedules in a project's code form a *version*, identified by a hash of their definitions. Workers renew their version
+like a lease, and each row lists the versions that declare it as it is stored. That gives three rules:
+
+- A worker fires only the rows that list its version. A schedule therefore stops when the last worker that has it stops.
+- If two live versions define one name differently, the version that was first seen later wins. An old worker that restarts
+  during a deploy reverts nothing, and a rollback takes effect once the newer version has expired.
+- No worker deletes a row that its own code lacks. A sweep marks rows that no live version lists (see sweeps.py).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from dataclasses import astuple
+from datetime import timedelta
+from typing import Final
+
+from django.db import OperationalError, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.postgres import is_conflict, is_connection_loss
+from django_pgbus.postgres.patience import wait_at_most
+from django_pgbus.schedules import sql, store
+from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.tasks.failures import describe
+
+LOCK_TIMEOUT: Final = "250ms"
+# New code that declares a removed schedule within this time continues it, as after a deploy with downtime. Later, the
+# schedule starts afresh and runs no missed slots.
+MAX_DEPLOY_GAP: Final = timedelta(hours=1)
+
+
+class CodeVersion:
+    """The schedules in the code of one process."""
+
+    def __init__(self, definitions: Sequence[Definition], *, lease_seconds: float) -> None:
+        self.definitions = sorted(definitions, key=lambda definition: definition.name)
+        self.fingerprint = hashlib.sha256(repr([astuple(one) for one in self.definitions]).encode()).hexdigest()[:32]
+        self._lease = timedelta(seconds=lease_seconds)
+
+    def sync(self, *, may_roll_back: bool = True, lock_timeout: str | None = LOCK_TIMEOUT) -> bool:
+        """
+        Renew this version and write the rows that are missing or outdated. Return False if a locked row was left out.
+
+        Pass may_roll_back=False after a lost connection: a newer version may have expired only because of the outage.
+        Locks: schedule_versions, then schedules, one row per transaction.
+        """
+        if not self.definitions:
+            return True
+        if sql.RENEW_VERSION.row(version=self.fingerprint, lease=self._lease).declared == len(self.definitions):
+            return True
+        stored = store.find(definition.name for definition in self.definitions)
+        complete = True
+        for definition in self.definitions:
+            if (row := stored.get(definition.name)) is not None and self._is_current(row, definition):
+                continue
+            try:
+                with transaction.atomic(using=database()):
+                    wait_at_most(lock_timeout)
+                    self._write(definition, may_roll_back=may_roll_back)
+            except Exception as error:
+                if is_connection_loss(error):
+                    raise
+                if isinstance(error, OperationalError) and is_conflict(error):
+                    complete = False
+                else:
+                    _announce_failure(definition, error)
+        return complete
+
+    def _is_current(self, row: StoredSchedule, definition: Definition) -> bool:
+        return row.is_in_code and row.definition == definition and self.fingerprint in (row.declared_by or ())
+
+    def _write(self, definition: Definition, *, may_roll_back: bool) -> None:
+        row = store.lock_or_insert(definition, [self.fingerprint])
+        if row is None or self._is_current(row, definition):
+            return
+        versions = sql.VERSIONS.rows(version=self.fingerprint, fingerprints=row.declared_by or [], lease=self._lease)
+        if row.definition == definition:
+            declared_by = sorted({self.fingerprint, *(version.fingerprint for version in versions)})
+        elif any(version.is_newer and (version.is_alive or not may_roll_back) for version in versions):
+            return
+        else:
+            declared_by = [self.fingerprint]
+        store.update(row, definition, declared_by, restart=self._was_removed_on_purpose(row))
+
+    def _was_removed_on_purpose(self, row: StoredSchedule) -> bool:
+        """Return False if only its workers were down, as between two runs of `runworker --burst`."""
+        if row.removed_at is None or self.fingerprint in (row.declared_by or ()):
+            return False
+        return store.database_now() - row.removed_at > MAX_DEPLOY_GAP
+
+
+def _announce_failure(definition: Definition, error: Exception) -> None:
+    failure = describe(error, scrub=lambda text: text.replace(definition.payload, "..."))
+    signals.schedule_failed.send_robust(
+        sender=None,
+        name=definition.name,
+        task=definition.target.path,
+        count=1,
+        traceback=failure.traceback,
+        exc_info=failure.exc_info,
+    )

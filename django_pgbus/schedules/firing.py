@@ -1,0 +1,272 @@
+"""
+Enqueue the slots that are due.
+
+One transaction locks a batch of due schedules, enqueues their jobs and stores their next slots. Other workers skip the
+locked rows, and a crash rolls everything back, so each slot is enqueued exactly once.
+
+Schedules of the same task are enqueued together in one savepoint. If that fails, each is tried in its own savepoint, so a
+broken schedule stops no other. It keeps its slot and is tried again later.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Final
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
+from django_pgbus.postgres import arrays, is_conflict, is_connection_loss
+from django_pgbus.postgres.after_commit import keep_hooks_apart
+from django_pgbus.postgres.moments import microseconds, moment
+from django_pgbus.postgres.patience import NO_PATIENCE, PATIENCE, wait_at_most
+from django_pgbus.schedules import jobs, sql, store
+from django_pgbus.schedules.definition import Target
+from django_pgbus.schedules.missed import DueSlots, due_slots
+from django_pgbus.schedules.skips import Reason, Skip, encode_skips, merge_skips, read_skips
+from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.tasks import payload
+from django_pgbus.tasks.bulk import Outcome
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
+from django_pgbus.tasks.failures import Scrub, describe
+from django_pgbus.tasks.masking import scrubbed
+
+MAX_SCHEDULES: Final = 500  # per transaction
+MAX_JOBS: Final = 2000  # per transaction; the schedule that exceeds it is the last one
+RETRY_AFTER_LOCK: Final = timedelta(seconds=0.5)
+RETRY_AFTER_ERROR: Final = timedelta(seconds=10)
+EXCLUDE_TASK_SECONDS: Final = 60.0
+IDLE_TIMEOUT: Final = "10s"
+
+
+@dataclass(slots=True, kw_only=True)
+class Fired:
+    """What one transaction did. `schedules` counts those that it advanced or postponed."""
+
+    schedules: int = 0
+    results: list[AnyTaskResult] = field(default_factory=list)
+    errors: list[BaseException] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class _Due:
+    """A locked schedule, and what became of its due slots."""
+
+    stored: StoredSchedule
+    slots: DueSlots
+    overlaps: bool  # Its previous job is unfinished, and its policy is to skip then.
+    outcomes: list[Outcome] = field(default_factory=list)  # one per slot in `to_enqueue`
+
+    @property
+    def to_enqueue(self) -> Sequence[datetime]:
+        if self.stored.definition.overlap != "skip":
+            return self.slots.to_enqueue
+        return () if self.overlaps else self.slots.to_enqueue[:1]  # Later slots would overlap with the first.
+
+
+class Firer:
+    """Fires the schedules that one code version may fire: its own, and all that were created at run time."""
+
+    def __init__(self, version: str) -> None:
+        self._version = version
+        self._excluded_until: dict[str, float] = {}  # tasks that this process cannot import, by the monotonic clock
+
+    def next_due(self, after: datetime | None = None) -> tuple[datetime, datetime | None]:
+        """Return the database's time, and when the next schedule is due. Locks: none."""
+        row = sql.NEXT_DUE.row(after=after, version=self._version, excluded_tasks=self._excluded_tasks())
+        return moment(row.now), None if row.due_at is None else moment(row.due_at)
+
+    def fire(self, now: datetime | None = None) -> Fired:
+        """
+        Fire one batch of due schedules. `now` replaces the database's clock, for tests.
+
+        Locks: schedules (skipping), then those of an enqueue, for which it waits only briefly.
+        """
+        connection = connections[database()]
+        is_nested = connection.in_atomic_block  # The transaction of a test keeps its own timeouts.
+        with transaction.atomic(using=database()):
+            rows = sql.LOCK_DUE.rows(
+                now=now, version=self._version, excluded_tasks=self._excluded_tasks(), limit=MAX_SCHEDULES
+            )
+            if not rows:
+                return Fired()
+            if not is_nested:
+                sql.LIMIT_IDLE_TIME.tuples(timeout=IDLE_TIMEOUT)
+                wait_at_most(PATIENCE)
+            batch = _Batch(moment(rows[0].now), limits_waits=not is_nested)
+            batch.fire([store.read_row(row) for row in rows])
+            keep_hooks_apart(connection, _announce_hook_failure)
+        self._excluded_until |= dict.fromkeys(batch.unknown_tasks, time.monotonic() + EXCLUDE_TASK_SECONDS)
+        batch.announce()
+        return batch.fired
+
+    def _excluded_tasks(self) -> list[str]:
+        now = time.monotonic()
+        self._excluded_until = {path: until for path, until in self._excluded_until.items() if until > now}
+        return list(self._excluded_until)
+
+
+class _Batch:
+    """The work inside one firing transaction."""
+
+    def __init__(self, now: datetime, *, limits_waits: bool) -> None:
+        self.fired = Fired()
+        self.unknown_tasks: list[str] = []
+        self._now = now
+        self._limits_waits = limits_waits
+        self._signals: list[tuple[signals.Signal, dict[str, object]]] = []
+
+    def fire(self, schedules: Sequence[StoredSchedule]) -> None:
+        done: list[_Due] = []
+        for target, group in self._plan(schedules).items():
+            try:
+                task = target.load()
+            except (Exception, SystemExit) as error:
+                # Another worker may have the task, as during a deploy. So the rows stay due, and this process ignores them.
+                self.unknown_tasks.append(target.path)
+                self._record_error([due.stored for due in group], error, retry_at=None)
+            else:
+                done += self._enqueue(task, group)
+        if done:
+            self._advance(done)
+
+    def announce(self) -> None:
+        for signal, named in self._signals:
+            signal.send_robust(sender=None, **named)
+
+    def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
+        """Work out the due slots, and group the schedules by task. Those beyond MAX_JOBS are left for the next batch."""
+        previous = [one.last_job_id for one in schedules if one.definition.overlap == "skip" and one.last_job_id]
+        unfinished = {id for (id,) in sql.UNFINISHED_JOBS.tuples(ids=previous)} if previous else set()
+        groups: dict[Target, list[_Due]] = defaultdict(list)
+        planned = 0
+        for stored in schedules:
+            definition = stored.definition
+            try:
+                slots = due_slots(
+                    definition.timing, stored.next_slot, self._now, definition.missed, definition.max_missed
+                )
+            except Exception as error:  # The row was edited by hand, or this host lacks its time zone.
+                self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR)
+                continue
+            groups[definition.target].append(_Due(stored, slots, overlaps=stored.last_job_id in unfinished))
+            planned += len(slots.to_enqueue)
+            if planned >= MAX_JOBS:
+                break
+        return groups
+
+    def _enqueue(self, task: AnyTask, group: list[_Due]) -> list[_Due]:
+        """Enqueue the jobs of these schedules. Return the schedules for which that worked."""
+        slots = [(due.stored.definition, slot) for due in group for slot in due.to_enqueue]
+        if not slots:
+            return group
+        try:
+            with transaction.atomic(using=database()):
+                outcomes = iter(jobs.enqueue_slots(task, slots))
+        except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
+            if is_connection_loss(error):
+                raise
+            if is_conflict(error) and self._limits_waits:
+                wait_at_most(NO_PATIENCE)  # Many schedules may wait for the same transaction.
+            if len(group) > 1:
+                return [done for due in group for done in self._enqueue(task, [due])]
+            stored = group[0].stored
+            if is_conflict(error):  # An open transaction holds the job's key or semaphore.
+                self.fired.schedules += sql.POSTPONE.count(
+                    ids=[stored.id], error=None, retry_at=self._now + RETRY_AFTER_LOCK
+                )
+            else:
+                self._record_error([stored], error, self._now + RETRY_AFTER_ERROR, _scrubber(task, stored))
+            return []
+        for due in group:
+            due.outcomes = [next(outcomes) for _ in due.to_enqueue]
+        return group
+
+    def _advance(self, done: Sequence[_Due]) -> None:
+        slots: list[str | None] = []
+        job_ids: list[str | None] = []
+        records: list[str | None] = []
+        for due in done:
+            last_slot = last_job_id = None
+            for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
+                if not isinstance(outcome, Exception):
+                    self.fired.results.append(outcome)
+                    last_slot, last_job_id = str(microseconds(slot)), outcome.id
+            slots.append(last_slot)
+            job_ids.append(last_job_id)
+            skips = merge_skips([], _skips_of(due))[::-1]
+            records.append(encode_skips(merge_skips(read_skips(due.stored.skips), skips)) if skips else None)
+            for skip in skips:
+                named = {"name": due.stored.name, "task": due.stored.definition.target.path, "reason": skip.reason}
+                self._signals.append((signals.slots_skipped, {**named, "slot": skip.last, "count": skip.count}))
+        self.fired.schedules += sql.ADVANCE.count(
+            ids=arrays.numbers(due.stored.id for due in done),
+            next_slots=arrays.numbers(microseconds(due.slots.next_slot) for due in done),
+            slots=arrays.texts(slots),
+            job_ids=arrays.texts(job_ids),
+            skips=arrays.texts(records),
+        )
+
+    def _record_error(
+        self,
+        schedules: Sequence[StoredSchedule],
+        error: BaseException,
+        retry_at: datetime | None,
+        scrub: Scrub | None = None,
+    ) -> None:
+        failure = describe(error, __name__, scrub=scrub)
+        ids = [stored.id for stored in schedules]
+        self.fired.schedules += sql.POSTPONE.count(ids=ids, error=failure.traceback, retry_at=retry_at)
+        self.fired.errors.append(error)
+        # Announce an error when it first occurs, not at every retry.
+        if new := [stored for stored in schedules if _last_line(stored.error) != _last_line(failure.traceback)]:
+            named = {"name": new[0].name, "task": new[0].definition.target.path, "count": len(new)}
+            self._signals.append(
+                (signals.schedule_failed, {**named, "traceback": failure.traceback, "exc_info": failure.exc_info})
+            )
+
+
+def _skips_of(due: _Due) -> list[Skip]:
+    """Return the skipped slots of a schedule in the order of their times."""
+    last_job_id, skips = due.stored.last_job_id, []
+
+    def skip(slot: datetime, reason: Reason, job_id: int | None = None) -> None:
+        skips.append(Skip(first=slot, last=slot, count=1, reason=reason, job_id=job_id, after_job_id=last_job_id))
+
+    if missed := due.slots.missed:
+        skips.append(
+            Skip(first=missed.first, last=missed.last, count=missed.count, reason="missed", after_job_id=last_job_id)
+        )
+    for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
+        if isinstance(outcome, JobNotUnique):
+            skip(slot, "not_unique", int(outcome.holder) if outcome.holder else None)
+        elif isinstance(outcome, ConcurrencyLimitExceeded):
+            skip(slot, "concurrency_limit")
+        else:
+            last_job_id = int(outcome.id)
+    for slot in due.slots.to_enqueue[len(due.to_enqueue) :]:
+        skip(slot, "overlap", last_job_id)
+    return skips
+
+
+def _scrubber(task: AnyTask, stored: StoredSchedule) -> Scrub | None:
+    """Return a function that masks the schedule's sensitive arguments in an error."""
+    try:
+        args, kwargs = payload.decode(stored.definition.payload)
+    except InvalidPayload:
+        return None
+    return lambda text: scrubbed(text, task, args, kwargs)
+
+
+def _last_line(traceback: str) -> str:
+    return traceback.rstrip().rpartition("\n")[2]
+
+
+def _announce_hook_failure(error: Exception) -> None:
+    signals.loop_failed.send_robust(sender=None, part="on_commit() hook of a scheduled job", exception=error)

@@ -1,0 +1,54 @@
+"""Enqueue the job of a slot, and let that job read its slot."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Final
+
+from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.schedules.definition import Definition
+from django_pgbus.tasks import payload
+from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.bulk import Outcome
+from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.current import current_job
+
+# The slot is the first member of the job's payload, so other jobs need no column for it. Older workers ignore it.
+SLOT_PREFIX: Final = '{"slot":"'
+
+
+def current_slot() -> datetime | None:
+    """
+    Return the slot for which the running job was enqueued, or None if no schedule enqueued it.
+
+    The time has the UTC offset of the schedule's time zone. It stays the same in retries.
+    """
+    job = current_job.get()
+    if job is None or not job.payload.startswith(SLOT_PREFIX):
+        return None
+    start = len(SLOT_PREFIX)
+    return datetime.fromisoformat(job.payload[start : job.payload.index('"', start)])
+
+
+def backend_of(task: AnyTask) -> PgbusBackend:
+    """Return the task's backend. Raises InvalidSchedule if it could not enqueue in the schedule's transaction."""
+    backend = task.get_backend()
+    if not isinstance(backend, PgbusBackend):
+        raise InvalidSchedule(
+            f"{task.module_path} uses {type(backend).__name__}, but only tasks of PgbusBackend can be scheduled. "
+            f"Change TASKS[{task.backend!r}] or the task's backend.",
+            field="task",
+        )
+    return backend
+
+
+def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[Outcome]:
+    """Enqueue one job per slot in the caller's transaction. A refused job is returned as its error."""
+    return backend_of(task).enqueue_payloads(task, [_payload(definition, slot) for definition, slot in slots])
+
+
+def _payload(definition: Definition, slot: datetime) -> payload.Payload:
+    args, kwargs = payload.decode(definition.payload)
+    local = slot.astimezone(definition.timing.zone).isoformat()
+    return payload.Payload(f'{SLOT_PREFIX}{local}",{definition.payload.lstrip()[1:]}', args, kwargs)

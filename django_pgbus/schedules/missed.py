@@ -1,0 +1,71 @@
+"""Decide which due slots of a schedule are enqueued and which are skipped as missed. No database access."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import lru_cache
+from itertools import islice, takewhile
+from typing import Final, Literal
+
+from django_pgbus.schedules.timing import Timing
+
+Missed = Literal["latest", "skip", "all"]
+
+ON_TIME: Final = timedelta(seconds=60)  # With missed="skip", a slot still runs if it is at most this late.
+MAX_COUNTED_SLOTS: Final = 2000  # Counting the slots of a cron expression means computing each of them.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SlotRange:
+    """Consecutive slots. `count` is None if there are too many to count."""
+
+    first: datetime
+    last: datetime
+    count: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DueSlots:
+    """What to do with the slots of one schedule that are due."""
+
+    to_enqueue: tuple[datetime, ...]
+    missed: SlotRange | None
+    next_slot: datetime
+
+
+@lru_cache(maxsize=256)  # Schedules that fire together often have the same timing.
+def due_slots(timing: Timing, first: datetime, now: datetime, missed: Missed, max_missed: int) -> DueSlots:
+    """Apply the `missed` policy to the slots from `first` to `now`, both included."""
+    keep = max_missed if missed == "all" else 1
+    # One more than is kept, to learn the last slot that is skipped.
+    recent, total = _most_recent(timing, first, now, keep + 1)
+    if missed == "skip" and now - recent[-1] > ON_TIME:
+        keep = 0
+    split = max(0, len(recent) - keep)
+    skipped, kept = recent[:split], recent[split:]
+    count = None if total is None else total - len(kept)
+    return DueSlots(
+        to_enqueue=tuple(kept),
+        missed=SlotRange(first=first, last=skipped[-1], count=count) if skipped else None,
+        next_slot=timing.next_slot(now),
+    )
+
+
+def _most_recent(timing: Timing, first: datetime, now: datetime, limit: int) -> tuple[list[datetime], int | None]:
+    """Return the last `limit` slots from `first` to `now`, and how many there are in all, if that is cheap to know."""
+    if timing.every is not None:
+        total = (now - first) // timing.every + 1
+        return [first + number * timing.every for number in range(max(0, total - limit), total)], total
+
+    def between(start: datetime) -> list[datetime]:
+        return list(takewhile(lambda slot: slot <= now, timing.slots_after(start)))
+
+    slots = [first, *islice(takewhile(lambda slot: slot <= now, timing.slots_after(first)), MAX_COUNTED_SLOTS)]
+    if len(slots) <= MAX_COUNTED_SLOTS:
+        return slots[-limit:], len(slots)
+    # After a long outage, search a growing window before `now`. cronsim's reverse search is wrong in the repeated hour.
+    window = timedelta(hours=1)
+    while len(slots := between(max(first, now - window))) < limit and now - window > first:
+        window *= 2
+    return slots[-limit:], None

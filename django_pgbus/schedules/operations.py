@@ -1,0 +1,193 @@
+"""Create, change and control schedules at run time. Each function works in the caller's transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta, tzinfo
+from typing import Any
+
+from asgiref.sync import sync_to_async
+from django.db import transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
+from django_pgbus.schedules import jobs, sql, store
+from django_pgbus.schedules.definition import (
+    DEFAULT_MAX_MISSED,
+    Definition,
+    Overlap,
+    Target,
+    check_name,
+    check_policies,
+    check_task,
+    encode_arguments,
+)
+from django_pgbus.schedules.missed import Missed
+from django_pgbus.schedules.store import StoredSchedule
+from django_pgbus.schedules.timing import parse_timing
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scheduled:
+    """The result of schedule(). `next_slot` is in UTC, and has no effect while the schedule is paused."""
+
+    name: str
+    created: bool
+    paused: bool
+    next_slot: datetime
+
+
+def schedule(
+    name: str,
+    task: AnyTask,
+    *,
+    cron: str | None = None,
+    every: timedelta | float | None = None,
+    timezone: str | tzinfo | None = None,
+    args: Sequence[Any] = (),
+    kwargs: Mapping[str, Any] | None = None,
+    missed: Missed = "latest",
+    max_missed: int = DEFAULT_MAX_MISSED,
+    overlap: Overlap = "allow",
+) -> Scheduled:
+    """
+    Create the schedule with this name, or replace its definition. A pause survives, and a new timing counts from now.
+
+    cron, every: a five-field cron expression, or an interval as a timedelta or in seconds. Give exactly one.
+    timezone: the zone of the cron expression; TIME_ZONE by default.
+    missed: what happens to slots that passed while no worker ran. "latest" enqueues the most recent one, "skip" none, and
+        "all" the most recent `max_missed`.
+    overlap: with "skip", a slot is skipped while the schedule's previous job is unfinished.
+
+    Raises InvalidSchedule, InvalidTask or InvalidPayload before any SQL, and InvalidSchedule if @recurring declares the
+    name. Locks: schedules, unless nothing changes.
+    """
+    check_name(name)
+    check_task(task)
+    check_policies(missed, max_missed, overlap)
+    definition = Definition(
+        name=name,
+        target=Target.of(task),
+        payload=encode_arguments(task, args, kwargs),
+        timing=parse_timing(cron, every, timezone),
+        missed=missed,
+        max_missed=max_missed,
+        overlap=overlap,
+    )
+    stored, created = store.find([name]).get(name), False
+    # Workers skip a locked row, so a call that changes nothing must not lock it for the rest of the caller's transaction.
+    if stored is None or stored.definition != definition or stored.declared_by is not None:
+        with transaction.atomic(using=database()):
+            if (stored := store.lock_or_insert(definition, None)) is None:
+                created = True
+            else:
+                _refuse_if_in_code(stored)
+                store.update(stored, definition, None, restart=stored.removed_at is not None)
+            stored = store.find([name])[name]
+    return Scheduled(name=name, created=created, paused=stored.paused, next_slot=stored.next_slot)
+
+
+def unschedule(name: str) -> bool:
+    """
+    Delete a schedule and return whether it existed. Jobs that it has already enqueued still run.
+
+    Raises InvalidSchedule if @recurring declares it. Locks: schedules.
+    """
+    check_name(name)
+    with transaction.atomic(using=database()):
+        if (stored := store.lock(name)) is None:
+            return False
+        _refuse_if_in_code(stored)
+        sql.DELETE.count(id=stored.id)
+    return True
+
+
+def pause_schedule(name: str, *, by: str = "") -> bool:
+    """Pause a schedule. Return False if it was already paused. Raises ScheduleDoesNotExist. Locks: schedules."""
+    check_name(name)
+    with transaction.atomic(using=database()):
+        stored = _lock_existing(name)
+        if stored.paused:
+            return False
+        sql.PAUSE.count(id=stored.id, by=by)
+    signals.schedule_paused.send_robust(sender=None, name=name, paused=True, by=by)
+    return True
+
+
+def resume_schedule(name: str, *, by: str = "") -> bool:
+    """
+    Resume a schedule at its next slot from now. Return False if it was not paused.
+
+    Raises ScheduleDoesNotExist. Locks: schedules.
+    """
+    check_name(name)
+    with transaction.atomic(using=database()):
+        stored = _lock_existing(name)
+        if not stored.paused:
+            return False
+        sql.RESUME.count(id=stored.id, next_slot=stored.definition.timing.next_slot(store.database_now()))
+        store.notify_workers()
+    signals.schedule_paused.send_robust(sender=None, name=name, paused=False, by=by)
+    return True
+
+
+def run_schedule(name: str) -> AnyTaskResult:
+    """
+    Enqueue one extra job of a schedule now, even if it is paused or its previous job is unfinished.
+
+    The job's slot is the current time. Raises ScheduleDoesNotExist, ImportError if the task is missing, and JobNotUnique or
+    ConcurrencyLimitExceeded if the task's constraints refuse the job. Locks: schedules, then those of an enqueue.
+    """
+    check_name(name)
+    with transaction.atomic(using=database()):
+        stored = _lock_existing(name)
+        now = store.database_now()
+        (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
+        if isinstance(outcome, Exception):
+            raise outcome
+        sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=int(outcome.id))
+    return outcome
+
+
+async def aschedule(name: str, task: AnyTask, **options: Any) -> Scheduled:
+    """See schedule()."""
+    return await sync_to_async(schedule)(name, task, **options)
+
+
+async def aunschedule(name: str) -> bool:
+    """See unschedule()."""
+    return await sync_to_async(unschedule)(name)
+
+
+async def apause_schedule(name: str, *, by: str = "") -> bool:
+    """See pause_schedule()."""
+    return await sync_to_async(pause_schedule)(name, by=by)
+
+
+async def aresume_schedule(name: str, *, by: str = "") -> bool:
+    """See resume_schedule()."""
+    return await sync_to_async(resume_schedule)(name, by=by)
+
+
+async def arun_schedule(name: str) -> AnyTaskResult:
+    """See run_schedule()."""
+    return await sync_to_async(run_schedule)(name)
+
+
+def _lock_existing(name: str) -> StoredSchedule:
+    if (stored := store.lock(name)) is None:
+        raise ScheduleDoesNotExist(
+            f"There is no schedule named {name!r}. A schedule in code exists once a worker has started with that code."
+        )
+    return stored
+
+
+def _refuse_if_in_code(stored: StoredSchedule) -> None:
+    if stored.is_in_code:
+        raise InvalidSchedule(
+            f"The schedule {stored.name!r} is declared with @recurring. Change it in the code, or pause it.",
+            field="name",
+        )

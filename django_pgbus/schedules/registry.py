@@ -1,0 +1,119 @@
+"""The @recurring decorator, and the schedules that it has declared in this process."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import timedelta, tzinfo
+from typing import Any, Final, TypeVar
+
+from django_pgbus import signals
+from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.schedules import definition
+from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, MAX_NAME_CHARS, Definition, Overlap, Target
+from django_pgbus.schedules.missed import Missed
+from django_pgbus.schedules.timing import parse_timing
+from django_pgbus.tasks import discovery
+from django_pgbus.tasks.compat import AnyTask, Task
+
+T = TypeVar("T", bound=AnyTask)
+
+MODULES: Final = ("tasks", "schedules")  # Workers import these from each installed app.
+
+
+@dataclass(frozen=True, slots=True)
+class Declaration:
+    """One use of @recurring. The task's options are resolved later, because its module is still being imported."""
+
+    definition: Definition
+    task: AnyTask = field(compare=False)
+    options: tuple[str, str, int]  # backend, queue and priority; a reloaded module repeats them with a new task object
+
+
+class Registry:
+    """The schedules in this process's code, by name."""
+
+    def __init__(self) -> None:
+        self.declarations: dict[str, Declaration] = {}
+        self.in_use_by_worker = False
+
+    def add(self, declaration: Declaration) -> bool:
+        """Add a schedule. Return False if a different one already has its name."""
+        name = declaration.definition.name
+        if name not in self.declarations and self.in_use_by_worker:
+            signals.schedule_not_discovered.send_robust(sender=None, name=name)
+        return self.declarations.setdefault(name, declaration) == declaration
+
+    def definitions(self) -> list[Definition]:
+        """Return the schedules sorted by name. A task that workers cannot find fails when it is due, not here."""
+        return [_resolved(self.declarations[name]) for name in sorted(self.declarations)]
+
+
+registry: Final = Registry()
+
+
+def recurring(
+    cron: str | None = None,
+    *,
+    every: timedelta | float | None = None,
+    timezone: str | tzinfo | None = None,
+    name: str | None = None,
+    args: Sequence[Any] = (),
+    kwargs: Mapping[str, Any] | None = None,
+    missed: Missed = "latest",
+    max_missed: int = DEFAULT_MAX_MISSED,
+    overlap: Overlap = "allow",
+) -> Callable[[T], T]:
+    """
+    Run the decorated task on a cron expression or at an interval. Put it above @task; it can be repeated.
+
+    `name` identifies the schedule across deploys and defaults to the task's path. The other arguments are those of
+    `schedule()`. Raises InvalidSchedule or InvalidPayload at import time.
+    """
+    if isinstance(cron, Task) or callable(cron):
+        raise InvalidSchedule('@recurring needs a timing, as in @recurring("0 8 * * *") or @recurring(every=60).')
+    timing = parse_timing(cron, every, timezone)
+    definition.check_policies(missed, max_missed, overlap)
+    if name is not None:
+        definition.check_name(name)
+
+    def declare(task: T) -> T:
+        definition.check_task(task)
+        unnamed = Definition(
+            name="",
+            target=Target(path=task.module_path),
+            payload=definition.encode_arguments(task, args, kwargs),
+            timing=timing,
+            missed=missed,
+            max_missed=max_missed,
+            overlap=overlap,
+        )
+        options = (task.backend, task.queue_name, task.priority)
+        for candidate in _default_names(unnamed) if name is None else [name]:
+            if registry.add(Declaration(replace(unnamed, name=candidate), task, options)):
+                return task
+        raise InvalidSchedule(
+            f"Two different schedules are named {candidate!r}. Give each its own name=.", field="name"
+        )
+
+    return declare
+
+
+def autodiscover(*, announce: bool = True) -> dict[str, Exception]:
+    """Import the modules that may declare schedules. Return the error of each module that could not be imported."""
+    return discovery.autodiscover(MODULES, announce=announce)
+
+
+def _default_names(unnamed: Definition) -> list[str]:
+    """Return the task's path, and the name to use if another schedule of the task already has that name."""
+    path, timing = unnamed.target.path, unnamed.timing
+    digest = hashlib.sha256(f"{path} {timing} {timing.timezone} {unnamed.payload}".encode()).hexdigest()[:8]
+    return [path[-MAX_NAME_CHARS:], f"{path}:{digest}"[-MAX_NAME_CHARS:]]
+
+
+def _resolved(declaration: Declaration) -> Definition:
+    try:
+        return replace(declaration.definition, target=Target.of(declaration.task))
+    except Exception:
+        return declaration.definition

@@ -1,0 +1,301 @@
+"""
+The statements of schedules.
+
+Workers skip locked rows when they fire, so a caller's open transaction delays only the schedules that it changed. Times are
+returned as microseconds since 1970, which does not depend on USE_TZ or on the session's time zone.
+"""
+
+from django_pgbus.postgres import Statement
+
+# The columns that store.read_row() expects.
+_ROW = """
+           schedule.id, schedule.name, schedule.task, schedule.payload, schedule.backend, schedule.queue, schedule.priority,
+           schedule.cron, schedule.every, schedule.timezone, schedule.missed, schedule.max_missed, schedule.overlap,
+           schedule.declared_by::text, schedule.paused_at IS NOT NULL AS paused,
+           (extract(epoch FROM schedule.removed_at) * 1000000)::bigint AS removed_at,
+           (extract(epoch FROM schedule.next_slot) * 1000000)::bigint AS next_slot,
+           schedule.last_job_id, schedule.skips::text, schedule.error"""
+
+NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now")
+
+# --- firing ---------------------------------------------------------------------------------------------
+
+# The only statement of an idle scheduler: one lookup at the start of the index. A worker fires a schedule in code only if
+# its own code version declares that schedule. `after` passes over due rows that another transaction has locked.
+NEXT_DUE = Statement(
+    sql="""
+    SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now,
+           (SELECT (extract(epoch FROM schedule.due_at) * 1000000)::bigint
+            FROM pgbus_schedules AS schedule
+            WHERE schedule.paused_at IS NULL AND schedule.removed_at IS NULL
+              AND schedule.due_at > coalesce(%(after)s::timestamptz, '-infinity')
+              AND (schedule.declared_by IS NULL OR schedule.declared_by ? %(version)s::text)
+              AND schedule.task <> ALL (%(excluded_tasks)s::text[])
+            ORDER BY schedule.due_at
+            LIMIT 1) AS due_at
+    """
+)
+
+# A worker that freezes inside the firing transaction must not keep its schedules locked.
+LIMIT_IDLE_TIME = Statement(
+    sql="""
+    SELECT set_config('idle_in_transaction_session_timeout', %(timeout)s::text, true)
+    """
+)
+
+# `now` is NULL except in test helpers.
+LOCK_DUE = Statement(
+    sql=f"""
+    SELECT {_ROW},
+           (extract(epoch FROM coalesce(%(now)s::timestamptz, statement_timestamp())) * 1000000)::bigint AS now
+    FROM pgbus_schedules AS schedule
+    WHERE schedule.paused_at IS NULL AND schedule.removed_at IS NULL
+      AND schedule.due_at <= coalesce(%(now)s::timestamptz, statement_timestamp())
+      AND (schedule.declared_by IS NULL OR schedule.declared_by ? %(version)s::text)
+      AND schedule.task <> ALL (%(excluded_tasks)s::text[])
+    ORDER BY schedule.due_at
+    LIMIT %(limit)s::int
+    FOR UPDATE SKIP LOCKED
+    """,  # noqa: S608
+    locks=("schedules",),
+)
+
+# One snapshot covers the three tables, so a job that moves between them is seen in one of them.
+UNFINISHED_JOBS = Statement(
+    sql="""
+    SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
+    """
+)
+
+# The rows are already locked. NULL in `slot`, `job_id` and `skips` keeps the stored value.
+ADVANCE = Statement(
+    sql="""
+    UPDATE pgbus_schedules AS schedule
+    SET next_slot = to_timestamp(fired.next_slot / 1e6),
+        due_at = to_timestamp(fired.next_slot / 1e6),
+        last_slot = coalesce(to_timestamp(fired.slot / 1e6), schedule.last_slot),
+        last_job_id = coalesce(fired.job_id, schedule.last_job_id),
+        last_enqueued_at = CASE WHEN fired.job_id IS NULL THEN schedule.last_enqueued_at ELSE statement_timestamp() END,
+        skips = coalesce(fired.skips::jsonb, schedule.skips),
+        error = '',
+        error_at = NULL
+    FROM unnest(%(ids)s::bigint[], %(next_slots)s::float8[], %(slots)s::float8[], %(job_ids)s::bigint[], %(skips)s::text[])
+         AS fired (id, next_slot, slot, job_id, skips)
+    WHERE schedule.id = ANY (%(ids)s::bigint[])
+      AND schedule.id = fired.id
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+# The rows are already locked. `next_slot` stays, so no slot is lost. A NULL `error` or `retry_at` keeps the stored value.
+POSTPONE = Statement(
+    sql="""
+    UPDATE pgbus_schedules AS schedule
+    SET due_at = coalesce(%(retry_at)s::timestamptz, schedule.due_at),
+        error = coalesce(%(error)s::text, schedule.error),
+        error_at = CASE WHEN %(error)s::text IS NULL THEN schedule.error_at ELSE statement_timestamp() END
+    WHERE schedule.id = ANY (%(ids)s::bigint[])
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+# --- single schedules -----------------------------------------------------------------------------------
+
+FIND = Statement(
+    sql=f"""
+    SELECT {_ROW}
+    FROM pgbus_schedules AS schedule
+    WHERE schedule.name = ANY (%(names)s::text[])
+    """  # noqa: S608
+)
+
+LOCK = Statement(
+    sql=f"""
+    SELECT {_ROW}
+    FROM pgbus_schedules AS schedule
+    WHERE schedule.name = %(name)s::text
+    ORDER BY schedule.id
+    FOR UPDATE
+    """,  # noqa: S608
+    locks=("schedules",),
+)
+
+# Waits for a transaction that inserts the same name, and inserts nothing if that one commits.
+INSERT = Statement(
+    sql="""
+    INSERT INTO pgbus_schedules (name, task, payload, backend, queue, priority, cron, every, timezone, missed, max_missed,
+                                 overlap, declared_by, next_slot, due_at)
+    VALUES (%(name)s::text, %(task)s::text, %(payload)s::text, %(backend)s::text, %(queue)s::text, %(priority)s::smallint,
+            %(cron)s::text, %(every)s::interval, %(timezone)s::text, %(missed)s::text, %(max_missed)s::int,
+            %(overlap)s::text, %(declared_by)s::text::jsonb, %(next_slot)s::timestamptz, %(next_slot)s::timestamptz)
+    ON CONFLICT (name) DO NOTHING
+    """
+)
+
+# The row is already locked. A pause survives.
+UPDATE = Statement(
+    sql="""
+    UPDATE pgbus_schedules
+    SET task = %(task)s::text,
+        payload = %(payload)s::text,
+        backend = %(backend)s::text,
+        queue = %(queue)s::text,
+        priority = %(priority)s::smallint,
+        cron = %(cron)s::text,
+        every = %(every)s::interval,
+        timezone = %(timezone)s::text,
+        missed = %(missed)s::text,
+        max_missed = %(max_missed)s::int,
+        overlap = %(overlap)s::text,
+        declared_by = %(declared_by)s::text::jsonb,
+        removed_at = NULL,
+        next_slot = %(next_slot)s::timestamptz,
+        due_at = %(next_slot)s::timestamptz,
+        error = '',
+        error_at = NULL
+    WHERE name = %(name)s::text
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+DELETE = Statement(
+    sql="""
+    DELETE FROM pgbus_schedules
+    WHERE id = %(id)s::bigint
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+PAUSE = Statement(
+    sql="""
+    UPDATE pgbus_schedules
+    SET paused_at = statement_timestamp(),
+        paused_by = %(by)s::text
+    WHERE id = %(id)s::bigint
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+RESUME = Statement(
+    sql="""
+    UPDATE pgbus_schedules
+    SET paused_at = NULL,
+        paused_by = '',
+        next_slot = %(next_slot)s::timestamptz,
+        due_at = %(next_slot)s::timestamptz
+    WHERE id = %(id)s::bigint
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+RECORD_MANUAL_RUN = Statement(
+    sql="""
+    UPDATE pgbus_schedules
+    SET last_slot = %(slot)s::timestamptz,
+        last_job_id = %(job_id)s::bigint,
+        last_enqueued_at = statement_timestamp()
+    WHERE id = %(id)s::bigint
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+# --- schedules in code ----------------------------------------------------------------------------------
+
+# `declared` is the number of schedules that this version may fire. If that is all of its own, it has nothing to write.
+RENEW_VERSION = Statement(
+    sql="""
+    INSERT INTO pgbus_schedule_versions AS version (fingerprint, expires_at)
+    VALUES (%(version)s::text, statement_timestamp() + %(lease)s::interval)
+    ON CONFLICT (fingerprint) DO UPDATE
+    SET expires_at = greatest(version.expires_at, excluded.expires_at)
+    RETURNING (SELECT count(*)
+               FROM pgbus_schedules AS schedule
+               WHERE schedule.declared_by IS NOT NULL
+                 AND schedule.declared_by ? %(version)s::text
+                 AND schedule.removed_at IS NULL) AS declared
+    """,
+    locks=("schedule_versions",),
+)
+
+# No worker could renew while the server was down, so a version that was alive until shortly before its start gets one more
+# lease.
+VERSIONS = Statement(
+    sql="""
+    SELECT version.fingerprint,
+           version.first_seen_at > mine.first_seen_at AS is_newer,
+           version.expires_at > statement_timestamp()
+               OR (version.first_seen_at < pg_postmaster_start_time()
+                   AND statement_timestamp() < pg_postmaster_start_time() + %(lease)s::interval) AS is_alive
+    FROM pgbus_schedule_versions AS version
+    JOIN pgbus_schedule_versions AS mine ON mine.fingerprint = %(version)s::text
+    WHERE version.fingerprint = ANY (%(fingerprints)s::text[])
+    """
+)
+
+# --- sweeps ---------------------------------------------------------------------------------------------
+
+# If a version is renewed while this runs, its worker notices the mark at its next renewal and clears it.
+MARK_REMOVED = Statement(
+    sql="""
+    WITH live AS (
+        SELECT fingerprint::text FROM pgbus_schedule_versions WHERE expires_at > statement_timestamp()
+    )
+    UPDATE pgbus_schedules
+    SET removed_at = statement_timestamp()
+    WHERE id = ANY (ARRAY(
+        SELECT schedule.id
+        FROM pgbus_schedules AS schedule
+        WHERE schedule.declared_by IS NOT NULL
+          AND schedule.removed_at IS NULL
+          AND NOT schedule.declared_by ?| ARRAY(SELECT fingerprint FROM live)
+        ORDER BY schedule.id
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("schedules",),
+)
+
+# A paused schedule is kept, so that it is still paused if its code comes back.
+PURGE_REMOVED = Statement(
+    sql="""
+    DELETE FROM pgbus_schedules
+    WHERE id = ANY (ARRAY(
+        SELECT id
+        FROM pgbus_schedules
+        WHERE declared_by IS NOT NULL
+          AND removed_at < statement_timestamp() - %(retention)s::interval
+          AND paused_at IS NULL
+        ORDER BY id
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("schedules",),
+)
+
+PURGE_VERSIONS = Statement(
+    sql="""
+    DELETE FROM pgbus_schedule_versions
+    WHERE fingerprint = ANY (ARRAY(
+        SELECT fingerprint
+        FROM pgbus_schedule_versions
+        WHERE expires_at < statement_timestamp() - %(retention)s::interval
+        ORDER BY fingerprint
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("schedule_versions",),
+)

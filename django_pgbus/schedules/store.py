@@ -1,0 +1,150 @@
+"""Read and write single rows of pgbus_schedules."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
+
+from django.db import connections
+
+from django_pgbus.conf import database
+from django_pgbus.postgres.after_commit import hook_of
+from django_pgbus.postgres.moments import moment
+from django_pgbus.queues import wake
+from django_pgbus.schedules import sql
+from django_pgbus.schedules.definition import Definition, Target
+from django_pgbus.schedules.timing import Timing
+
+NOTIFICATION = "schedules"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StoredSchedule:
+    """A row of pgbus_schedules; the model's fields explain the attributes."""
+
+    id: int
+    definition: Definition
+    declared_by: list[str] | None
+    removed_at: datetime | None
+    paused: bool
+    next_slot: datetime
+    last_job_id: int | None
+    skips: str | None = field(repr=False)
+    error: str = field(repr=False)
+
+    @property
+    def name(self) -> str:
+        """The schedule's name."""
+        return self.definition.name
+
+    @property
+    def is_in_code(self) -> bool:
+        """Whether @recurring declared the schedule and some worker's code still has it."""
+        return self.declared_by is not None and self.removed_at is None
+
+
+def read_row(row: Any) -> StoredSchedule:
+    """Convert a row of FIND, LOCK or LOCK_DUE."""
+    return StoredSchedule(
+        id=row.id,
+        definition=definition_of(row),
+        declared_by=None if row.declared_by is None else json.loads(row.declared_by),
+        removed_at=None if row.removed_at is None else moment(row.removed_at),
+        paused=row.paused,
+        next_slot=moment(row.next_slot),
+        last_job_id=row.last_job_id,
+        skips=row.skips,
+        error=row.error,
+    )
+
+
+def definition_of(row: Any) -> Definition:
+    """Return the definition in a row or a model instance. It is not validated again."""
+    return Definition(
+        name=row.name,
+        target=Target(path=row.task, backend=row.backend, queue=row.queue, priority=row.priority),
+        payload=row.payload,
+        timing=Timing(cron=row.cron, every=row.every, timezone=row.timezone),
+        missed=row.missed,
+        max_missed=row.max_missed,
+        overlap=row.overlap,
+    )
+
+
+def database_now() -> datetime:
+    """Return the time by the database's clock."""
+    return moment(sql.NOW.row().now)
+
+
+def find(names: Iterable[str]) -> dict[str, StoredSchedule]:
+    """Return the schedules that exist, by name. Locks: none."""
+    return {row.name: read_row(row) for row in sql.FIND.rows(names=list(names))}
+
+
+def lock(name: str) -> StoredSchedule | None:
+    """Lock a schedule until the caller's transaction ends, and return it. Locks: schedules."""
+    row = sql.LOCK.row(name=name)
+    return None if row is None else read_row(row)
+
+
+def lock_or_insert(definition: Definition, declared_by: list[str] | None) -> StoredSchedule | None:
+    """Return the locked schedule of this name, or insert the definition and return None. Locks: schedules."""
+    while (stored := lock(definition.name)) is None:
+        if _write(sql.INSERT.count, definition, declared_by, definition.timing.next_slot(database_now())):
+            return None
+    return stored
+
+
+def update(
+    stored: StoredSchedule, definition: Definition, declared_by: list[str] | None, *, restart: bool = False
+) -> None:
+    """
+    Replace the definition of a locked schedule.
+
+    A new timing counts from now, and so does any timing with `restart`. Otherwise a slot that is due stays due.
+    """
+    next_slot = stored.next_slot
+    if restart or definition.timing != stored.definition.timing:
+        # The clock is read after the lock was taken, so the next slot is later than any slot that a worker has fired.
+        next_slot = definition.timing.next_slot(database_now())
+    _write(sql.UPDATE.count, definition, declared_by, next_slot)
+
+
+def notify_workers() -> None:
+    """Tell workers after the commit that a schedule may be due sooner than they expect. Call it inside atomic()."""
+    hook_of(connections[database()], _Notification)
+
+
+def _write(run: Callable[..., int], definition: Definition, declared_by: list[str] | None, next_slot: datetime) -> bool:
+    target, timing = definition.target, definition.timing
+    written = run(
+        name=definition.name,
+        task=target.path,
+        payload=definition.payload,
+        backend=target.backend,
+        queue=target.queue,
+        priority=target.priority,
+        cron=timing.cron,
+        every=timing.every,
+        timezone=timing.timezone,
+        missed=definition.missed,
+        max_missed=definition.max_missed,
+        overlap=definition.overlap,
+        declared_by=None if declared_by is None else json.dumps(declared_by),
+        next_slot=next_slot,
+    )
+    notify_workers()
+    return bool(written)
+
+
+class _Notification:
+    """One NOTIFY per transaction, however many schedules it changed."""
+
+    spoken = False
+
+    def speak(self) -> None:
+        self.spoken = True
+        wake.notify([[NOTIFICATION]])

@@ -1,0 +1,10 @@
+"""The job that the calling code runs in."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from typing import Final
+
+from django_pgbus.queues.message import Delivery
+
+current_job: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_current_job", default=None)

@@ -1,0 +1,120 @@
+"""The loop that fires schedules. It has its own thread and connection, so a slow sweep delays no slot."""
+
+from __future__ import annotations
+
+import time
+from datetime import datetime
+from typing import Final
+
+from django.db import connections
+
+from django_pgbus.conf import database
+from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.schedules.deploys import CodeVersion
+from django_pgbus.schedules.firing import Firer
+from django_pgbus.schedules.registry import registry
+from django_pgbus.worker.connected import ConnectedLoop
+from django_pgbus.worker.loop import LONGEST_WAIT
+from django_pgbus.worker.plan import ProcessPlan
+
+MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
+SYNC_RETRY_SECONDS: Final = 0.5
+
+
+class Scheduler(ConnectedLoop):
+    """
+    Sleeps until the next slot, or for one poll interval at most, and fires what is due.
+
+    Every worker process runs one, but it connects only while the project has schedules. With `--burst` it fires what is due
+    at its start and then stops.
+    """
+
+    part = "scheduler"
+
+    def __init__(self, plan: ProcessPlan) -> None:
+        super().__init__()
+        self._plan = plan
+        self._version = CodeVersion(registry.definitions(), lease_seconds=plan.lease)
+        self._firer = Firer(self._version.fingerprint)
+        self._table_has_rows: bool | None = None  # unknown until the first heartbeat
+        self._next_sync = 0.0
+        self._has_connected = False
+        self._may_roll_back_at = 0.0
+        self._burst_began: datetime | None = None
+        self._finished = False
+        self.burst_done_at: float | None = None  # by the monotonic clock
+
+    def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
+        """Take note of whether any schedule exists. The heartbeat and notifications report that, from their threads."""
+        before, self._table_has_rows = self._table_has_rows, has_rows
+        if has_rows != before:
+            self.wake()
+
+    def schedules_changed(self) -> None:
+        """Look up the next slot again."""
+        self._table_has_rows = True
+        self.wake()
+
+    def drain(self) -> None:
+        """Stop firing, because this process is shutting down."""
+        self._finished = True
+        self.wake()
+
+    def step(self) -> float:
+        """Work if the project has schedules; otherwise hold no connection."""
+        if not self._finished and (self._version.definitions or self._table_has_rows):
+            return super().step()
+        self.disconnect()
+        self.outage.leave(self)
+        if self._plan.burst and self._table_has_rows is not None:
+            self._end_burst()
+        return LONGEST_WAIT
+
+    def connected(self) -> None:
+        """Prefer indexes whatever the statistics say, and renew the code version first."""
+        BY_INDEX.hold()
+        if self._has_connected:  # Newer workers get one lease to reconnect too.
+            self._may_roll_back_at = time.monotonic() + self._plan.lease
+        self._has_connected, self._next_sync = True, 0.0
+
+    def work(self) -> float:
+        """Fire one batch if something is due. Return the seconds until the next step."""
+        self._sync_if_due()
+        now, due_at = self._firer.next_due()
+        if self._plan.burst:
+            return self._work_in_burst(now, due_at)
+        wait = self._plan.poll
+        if due_at is not None and due_at <= now:
+            if self._fire():
+                return 0.0
+            # Another transaction has locked the due rows. Check again in case it rolls back, less often as it goes on.
+            wait = min(wait, max(MIN_WAIT_WHEN_LOCKED_SECONDS, (now - due_at).total_seconds()))
+            now, due_at = self._firer.next_due(after=now)
+        if due_at is not None:
+            wait = min(wait, (due_at - now).total_seconds())
+        return min(wait, self._next_sync - time.monotonic())
+
+    def _sync_if_due(self) -> None:
+        """Renew the code version once per heartbeat interval."""
+        if (now := time.monotonic()) >= self._next_sync:
+            complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)
+            self._next_sync = time.monotonic() + (self._plan.beat if complete else SYNC_RETRY_SECONDS)
+
+    def _work_in_burst(self, now: datetime, due_at: datetime | None) -> float:
+        self._burst_began = self._burst_began or now
+        if not (due_at is not None and due_at <= self._burst_began and self._fire(self._burst_began)):
+            self._end_burst()
+        return 0.0
+
+    def _end_burst(self) -> None:
+        self._finished = True
+        self.burst_done_at = self.burst_done_at or time.monotonic()
+
+    def _fire(self, now: datetime | None = None) -> bool:
+        try:
+            return bool(self._firer.fire(now).schedules)
+        finally:
+            # A key function or a signal receiver may have used another database in this thread.
+            for connection in connections.all(initialized_only=True):
+                if connection.alias != database():
+                    connection.close_if_unusable_or_obsolete()
