@@ -1,0 +1,28 @@
+"""The metrics of schedules. Names are not labels, because a project may have a schedule for each of its users."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.observability.families import Metric, Readings, Section
+from django_pgbus.schedules import stats
+
+LATENESS: Final = Metric(
+    "pgbus_schedule_lateness_seconds",
+    "How long ago the next slot of the most overdue schedule passed; 0 if none is overdue. Paused and removed schedules "
+    "do not count.",
+)
+COUNT: Final = Metric(
+    "pgbus_schedule_count", "Schedules by state: active, failing, paused or removed.", ("state",), bounded=True
+)
+
+
+def read(readings: Readings) -> None:
+    """Read the lateness and the counts."""
+    late = stats.late()
+    readings.set(LATENESS, 0.0 if late is None else late.seconds)
+    for state, count in stats.counts().items():
+        readings.set(COUNT, count, state)
+
+
+SECTION: Final = Section(name="schedules", title="Schedules", metrics=(LATENESS, COUNT), read=read)

@@ -1,0 +1,100 @@
+"""Read-only figures and lists of schedules, for metrics, the doctor and the MCP server. Nothing here takes a lock."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, Final, Literal, get_args
+
+from django_pgbus.postgres.moments import moment
+from django_pgbus.queues.stats import Count
+from django_pgbus.schedules import stats_sql, store
+from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules.skips import Skip, read_skips
+
+# A schedule has one state: the last of these that applies.
+State = Literal["active", "failing", "paused", "removed"]
+
+MAX_ROWS: Final = 100_000  # that a summary reads
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Late:
+    """The most overdue schedule, how many seconds ago its next slot passed, and how many schedules are overdue."""
+
+    name: str
+    seconds: float
+    number: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ScheduledTask:
+    """The path of a task, how many schedules enqueue it, and the name of one of them."""
+
+    task: str
+    name: str
+    number: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ScheduleStats:
+    """One schedule. `next_slot` is None while it is paused or removed. `error` is a traceback, or empty."""
+
+    id: int
+    definition: Definition
+    state: State
+    in_code: bool
+    paused_by: str
+    next_slot: datetime | None
+    late_seconds: float
+    last_slot: datetime | None
+    last_job_id: int | None
+    skips: list[Skip]
+    error: str = field(repr=False)
+    error_at: datetime | None
+
+
+def any_exists() -> bool:
+    """Return whether there is a schedule in any state."""
+    return bool(stats_sql.ANY_EXISTS.row().found)
+
+
+def counts() -> dict[State, Count]:
+    """Return the number of schedules in each state. Beyond MAX_ROWS schedules, every count is a lower bound."""
+    found = {row.state: row.number for row in stats_sql.COUNTS.rows(limit=MAX_ROWS + 1)}
+    more = sum(found.values()) > MAX_ROWS
+    return {state: Count(found.get(state, 0), more) for state in get_args(State)}
+
+
+def late(more_than: timedelta = timedelta(0), *, include_failing: bool = True) -> Late | None:
+    """Return the most overdue schedule that is neither paused nor removed, or None if none is that late."""
+    row = stats_sql.LATE.row(more_than=more_than, include_failing=include_failing, limit=MAX_ROWS)
+    return None if row is None else Late(**row._asdict())
+
+
+def run_time_tasks() -> list[ScheduledTask]:
+    """Return the tasks of the schedules that were created at run time and are not paused, sorted by path."""
+    return [ScheduledTask(**row._asdict()) for row in stats_sql.RUN_TIME_TASKS.rows(limit=MAX_ROWS)]
+
+
+def newest(*, limit: int, name: str = "", state: State | None = None, before: int = 2**63 - 1) -> list[ScheduleStats]:
+    """Return the schedules with an id below `before` whose name contains `name` in any case, highest id first."""
+    return [_read(row) for row in stats_sql.NEWEST.rows(name=name, state=state, before=before, limit=limit)]
+
+
+def _read(row: Any) -> ScheduleStats:
+    fires = row.state in {"active", "failing"}
+    return ScheduleStats(
+        id=row.id,
+        definition=store.definition_of(row),
+        state=row.state,
+        in_code=row.in_code,
+        paused_by=row.paused_by,
+        next_slot=moment(row.next_slot) if fires else None,
+        late_seconds=row.late_seconds if fires else 0.0,
+        last_slot=None if row.last_slot is None else moment(row.last_slot),
+        last_job_id=row.last_job_id,
+        skips=read_skips(row.skips),
+        error=row.error,
+        error_at=None if row.error_at is None else moment(row.error_at),
+    )
