@@ -1,0 +1,87 @@
+"""Import the periodic tasks of Celery beat as schedules."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import DEFAULT_DB_ALIAS
+
+from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.schedules.beat import plan, report
+from django_pgbus.schedules.beat.config import read_config
+from django_pgbus.schedules.beat.entries import Entry, SourceError, settings_timezone
+from django_pgbus.schedules.beat.tables import read_tables
+from django_pgbus.schedules.timing import parse_timing
+
+
+class Command(BaseCommand):
+    """Print one line per periodic task, and with --apply store the schedules."""
+
+    help = (
+        "Imports the periodic tasks of Celery beat as schedules, from the tables of django-celery-beat or from a "
+        "beat_schedule dict. It lists what it cannot translate, and changes nothing without --apply."
+    )
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        """Declare the options."""
+        source = parser.add_mutually_exclusive_group()
+        source.add_argument(
+            "--database", help="Alias of the database that has the tables of django-celery-beat. Default: `default`."
+        )
+        source.add_argument(
+            "--from",
+            dest="path",
+            help="Read a dict instead of the tables: `settings` for CELERY_BEAT_SCHEDULE, or a dotted path such as "
+            "`proj.celery.app.conf.beat_schedule`.",
+        )
+        parser.add_argument(
+            "--map",
+            action="append",
+            default=[],
+            metavar="OLD=NEW",
+            help="Use the task at the path NEW for the Celery task named OLD. Can be repeated.",
+        )
+        parser.add_argument(
+            "--timezone", help="Time zone of the crontabs that have none of their own. Default: the one Celery uses."
+        )
+        mode = parser.add_mutually_exclusive_group()
+        mode.add_argument("--apply", action="store_true", help="Create and update the schedules, in one transaction.")
+        mode.add_argument("--print-code", action="store_true", help="Print @recurring lines instead of the report.")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        """Read, translate and report."""
+        task_paths = _parse_map(options["map"])
+        try:
+            entries = _read(options["path"], options["database"], options["timezone"])
+            if unused := sorted(task_paths.keys() - {entry.task for entry in entries}):
+                raise CommandError(f"--map names {unused[0]!r}, but no periodic task has this task name.")
+            steps = plan.translate(entries, task_paths)
+            if options["print_code"]:
+                lines = report.as_code(steps)
+            else:
+                steps = plan.compare(steps)
+                if options["apply"]:
+                    plan.apply(steps)
+                lines = report.describe(steps, applied=options["apply"])
+        except (SourceError, InvalidSchedule) as error:
+            raise CommandError(str(error)) from error
+        self.stdout.write("\n".join(lines))
+
+
+def _read(path: str | None, alias: str | None, timezone: str | None) -> list[Entry]:
+    if timezone is not None:
+        parse_timing("@daily", timezone=timezone)  # Report an unknown zone once, not for every entry.
+    if path is not None:
+        return read_config(path, timezone)
+    return read_tables(alias or DEFAULT_DB_ALIAS, timezone or settings_timezone())
+
+
+def _parse_map(pairs: list[str]) -> dict[str, str]:
+    task_paths = {}
+    for pair in pairs:
+        old, _, new = pair.rpartition("=")
+        if not old or not new:
+            raise CommandError(f"Expected --map OLD=NEW, got {pair!r}.")
+        task_paths[old] = new
+    return task_paths

@@ -1,0 +1,131 @@
+"""Decide what to do with each entry of Celery beat, and do it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final, Literal
+
+from django.db import transaction
+
+from django_pgbus.conf import database
+from django_pgbus.exceptions import PgbusError
+from django_pgbus.schedules import registry, store
+from django_pgbus.schedules.beat.entries import Entry, UntranslatableError
+from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
+from django_pgbus.schedules.jobs import backend_of
+from django_pgbus.schedules.operations import pause_schedule, schedule
+from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
+from django_pgbus.tasks.lookup import imported
+
+Action = Literal["create", "update", "leave", "skip", "refuse"]
+
+BACKEND_CLEANUP: Final = "celery.backend_cleanup"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Step:
+    """What happens to one entry. "skip" and "refuse" have a `reason`; the other actions have a `definition`."""
+
+    entry: Entry
+    action: Action
+    definition: Definition | None = None
+    reason: str = ""
+
+
+def translate(entries: Sequence[Entry], task_paths: Mapping[str, str]) -> list[Step]:
+    """Return a step for each entry, as if no schedule were stored. `task_paths` maps Celery's names to paths. No SQL."""
+    registry.autodiscover()
+    in_code = registry.registry.definitions()
+    return [_step(entry, task_paths, in_code) for entry in sorted(entries, key=lambda entry: entry.name)]
+
+
+def compare(steps: Sequence[Step]) -> list[Step]:
+    """Return the steps adjusted to the schedules that are already stored. Locks: none."""
+    stored = store.find(step.entry.name for step in steps if step.definition)
+    return [_compared(step, stored.get(step.entry.name)) for step in steps]
+
+
+def apply(steps: Sequence[Step]) -> None:
+    """Create and update the schedules in one transaction. Locks: schedules."""
+    with transaction.atomic(using=database()):
+        for step in steps:
+            if (definition := step.definition) is None or step.action == "leave":
+                continue
+            scheduled = schedule(
+                definition.name,
+                definition.target.load(),
+                cron=definition.timing.cron,
+                every=definition.timing.every,
+                timezone=definition.timing.timezone,
+                args=step.entry.args,
+                kwargs=step.entry.kwargs,
+                missed=definition.missed,
+                max_missed=definition.max_missed,
+                overlap=definition.overlap,
+            )
+            # Only a new schedule is paused: disabling the rows in beat after the switch must not stop their successors.
+            if scheduled.created and step.entry.paused:
+                pause_schedule(definition.name, by="pgbus_import_beat")
+
+
+def _step(entry: Entry, task_paths: Mapping[str, str], in_code: Sequence[Definition]) -> Step:
+    if entry.task == BACKEND_CLEANUP:
+        return Step(entry=entry, action="skip", reason="It purges Celery's results. Workers purge their own archive.")
+    if entry.timing is None:
+        return Step(entry=entry, action="refuse", reason=entry.problem)
+    try:
+        task = _task(entry, task_paths.get(entry.task, entry.task))
+        definition = Definition(
+            name=check_name(entry.name),
+            target=Target.of(task),
+            payload=encode_arguments(task, entry.args, entry.kwargs),
+            timing=entry.timing,
+            missed="latest",  # Beat also runs an overdue task once.
+            max_missed=DEFAULT_MAX_MISSED,
+            overlap="allow",
+        )
+    except (UntranslatableError, PgbusError, InvalidTask) as error:
+        return Step(entry=entry, action="refuse", reason=str(error))
+    for declared in in_code:
+        if _runs_the_same(declared, definition):
+            return Step(entry=entry, action="skip", reason=f"@recurring already declares it as {declared.name!r}.")
+        if declared.name == definition.name:
+            return _name_in_code(entry)
+    return Step(entry=entry, action="create", definition=definition)
+
+
+def _runs_the_same(one: Definition, other: Definition) -> bool:
+    def key(definition: Definition) -> tuple[object, ...]:
+        timing = definition.timing
+        return definition.target.path, definition.payload, timing.every or (timing.cron, timing.timezone)
+
+    return key(one) == key(other)
+
+
+def _task(entry: Entry, path: str) -> AnyTask:
+    advice = f"pass --map {entry.task}=PATH with the path of the task that replaces it."
+    try:
+        found = imported(path, "task")
+    except Exception as error:  # Importing runs the project's code.
+        raise UntranslatableError(f"Cannot import {path!r} ({error}). If the name is not a path, {advice}") from error
+    if not isinstance(found, Task):
+        kind = "still a Celery task" if hasattr(found, "apply_async") else f"a {type(found).__name__}, not a task"
+        raise UntranslatableError(f"{path} is {kind}. Decorate it with django_pgbus.task, or {advice}")
+    backend_of(found)
+    return found if entry.queue is None else found.using(queue_name=entry.queue)
+
+
+def _compared(step: Step, stored: store.StoredSchedule | None) -> Step:
+    if step.definition is None or stored is None:
+        return step
+    if stored.is_in_code:
+        return _name_in_code(step.entry)
+    # Beat has no such policies, so keep what was chosen after an earlier import.
+    old = stored.definition
+    new = replace(step.definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
+    return replace(step, definition=new, action="leave" if new == old and stored.declared_by is None else "update")
+
+
+def _name_in_code(entry: Entry) -> Step:
+    return Step(entry=entry, action="refuse", reason="@recurring declares a schedule of this name. Rename one of them.")
