@@ -8,9 +8,10 @@ Testing code that enqueues tasks.
     assert_published("orders.*", {...})     and assert_not_published: what was published
     published("orders.#")                   ... as a list of events
     consume_stream("ledger")                let the groups of a stream handle what was appended
+    fire_schedules(at=monday)               enqueue the slots that are due at that time
     PgbusTestMixin                          the same as methods of a TestCase
     pgbus_run_enqueued, pgbus_enqueued,     the same as fixtures of pytest
-    pgbus_deliver_published, pgbus_consume_stream
+    pgbus_deliver_published, pgbus_consume_stream, pgbus_fire_schedules
 
 All of it works in a `TestCase`, in a `TransactionTestCase` and with pytest-django. Tasks go through the claims,
 the execution and the settlements that a worker uses, on the connections of the test: none is closed or reset, and a
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
         subscribed,
     )
     from django_pgbus.testing.inline import arun_enqueued, run_enqueued
+    from django_pgbus.testing.schedules import afire_schedules, fire_schedules
     from django_pgbus.testing.streams import aconsume_stream, consume_stream
 
 __all__ = [
@@ -61,6 +63,7 @@ __all__ = [
     "aconsume_stream",
     "adeliver_published",
     "aenqueued",
+    "afire_schedules",
     "apublished",
     "arun_enqueued",
     "assert_enqueued",
@@ -71,6 +74,7 @@ __all__ = [
     "declare_subscriptions",
     "deliver_published",
     "enqueued",
+    "fire_schedules",
     "published",
     "run_enqueued",
     "subscribed",
@@ -80,6 +84,8 @@ __all__ = [
 def _home(name: str) -> str:
     if name.endswith("run_enqueued"):
         return "inline"
+    if name.endswith("fire_schedules"):
+        return "schedules"
     if name.endswith("consume_stream"):
         return "streams"
     return "assertions" if name == "PgbusTestMixin" or name.endswith("enqueued") else "events"

@@ -42,3 +42,11 @@ def pgbus_consume_stream(db: None) -> Callable[..., Any]:
     from django_pgbus.testing import consume_stream
 
     return consume_stream
+
+
+@pytest.fixture
+def pgbus_fire_schedules(db: None) -> Callable[..., Any]:
+    """Return `fire_schedules`, which enqueues the slots that are due at a given time, in the test's transaction."""
+    from django_pgbus.testing import fire_schedules
+
+    return fire_schedules

@@ -126,3 +126,40 @@ MAKE_ENTRIES_DUE = Statement(
     """,
     locks=("stream_exceptions",),
 )
+
+# --- schedules ------------------------------------------------------------------------------------------
+
+SET_NEXT_SLOT = Statement(
+    sql="""
+    UPDATE pgbus_schedules
+    SET next_slot = %(slot)s::timestamptz,
+        due_at = %(slot)s::timestamptz
+    WHERE id = %(id)s::bigint
+    """,
+    locks=("schedules",),
+)
+
+# The markers of fire_schedules() start with "t". Real fingerprints are hexadecimal.
+SCHEDULE_MARKERS = Statement(sql="SELECT fingerprint FROM pgbus_schedule_versions WHERE starts_with(fingerprint, 't')")
+
+DELETE_SCHEDULE_MARKERS = Statement(
+    sql="""
+    DELETE FROM pgbus_schedule_versions
+    WHERE fingerprint = ANY (ARRAY(
+        SELECT fingerprint
+        FROM pgbus_schedule_versions
+        WHERE starts_with(fingerprint, 't')
+        ORDER BY fingerprint
+        FOR UPDATE
+    ))
+    """,
+    locks=("schedule_versions",),
+)
+
+INSERT_SCHEDULE_MARKERS = Statement(
+    sql="""
+    INSERT INTO pgbus_schedule_versions (fingerprint, expires_at)
+    SELECT marker, statement_timestamp()
+    FROM unnest(%(markers)s::text[]) AS marker
+    """
+)

@@ -1,0 +1,81 @@
+"""
+Fire schedules at a time that the test chooses.
+
+A new or resumed schedule counts from the database's clock, which a test cannot set. So fire_schedules() moves the next slot
+of each schedule that it has not seen to the test's time. It remembers the others by marker rows in pgbus_schedule_versions,
+which are rolled back or flushed together with the schedules; state in Python would leak into the next test.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+from asgiref.sync import sync_to_async
+from django.utils import timezone
+
+from django_pgbus.postgres.moments import microseconds
+from django_pgbus.schedules import registry, stats
+from django_pgbus.schedules.deploys import CodeVersion
+from django_pgbus.schedules.firing import Firer
+from django_pgbus.schedules.stats import ScheduleStats
+from django_pgbus.tasks.compat import AnyTaskResult
+from django_pgbus.testing import sql
+
+
+def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
+    """
+    Enqueue the slots that are due at a time, and return the results of their jobs. run_enqueued() runs them.
+
+    `at` defaults to timezone.now(); a naive time is in the current time zone. A schedule counts from the first `at` that it
+    sees, so that call enqueues a job only if `at` is exactly a slot. Later calls apply the `missed` policy to the slots
+    since the previous call. If a schedule is broken, the others are fired and then its error is raised.
+    """
+    now = _in_utc(at)
+    registry.autodiscover()
+    version = CodeVersion(registry.registry.definitions(), lease_seconds=0)
+    version.sync(lock_timeout=None)
+    _start_counting(now)
+    firer = Firer(version.fingerprint)
+    results: list[AnyTaskResult] = []
+    errors: list[BaseException] = []
+    while (fired := firer.fire(now)).schedules:
+        results += fired.results
+        errors += fired.errors
+    sql.DELETE_SCHEDULE_MARKERS.count()
+    sql.INSERT_SCHEDULE_MARKERS.count(markers=list(_schedules_by_marker()))
+    if errors:
+        raise errors[0]
+    return results
+
+
+async def afire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
+    """See fire_schedules()."""
+    return await sync_to_async(fire_schedules, thread_sensitive=True)(at)
+
+
+def _in_utc(at: object) -> datetime:
+    if at is None:
+        return timezone.now().astimezone(UTC)
+    if not isinstance(at, datetime):
+        raise TypeError(f"at must be a datetime or None, got {type(at).__name__}.")
+    return (at if timezone.is_aware(at) else timezone.make_aware(at)).astimezone(UTC)
+
+
+def _start_counting(now: datetime) -> None:
+    """Let unseen schedules count from `now`, and retry failing ones without the delay that a worker would keep."""
+    seen = {row.fingerprint for row in sql.SCHEDULE_MARKERS.rows()}
+    for marker, schedule in _schedules_by_marker().items():
+        if marker not in seen:
+            after = now if schedule.last_slot == now else now - timedelta(microseconds=1)
+            sql.SET_NEXT_SLOT.count(id=schedule.id, slot=schedule.definition.timing.next_slot(after))
+        elif schedule.state == "failing":
+            sql.SET_NEXT_SLOT.count(id=schedule.id, slot=schedule.next_slot)
+
+
+def _schedules_by_marker() -> dict[str, ScheduleStats]:
+    """Return the schedules that can fire. A marker includes the next slot, so a schedule with a new timing is unseen."""
+    return {
+        f"t{schedule.id:x}-{microseconds(schedule.next_slot):x}": schedule
+        for schedule in stats.newest(limit=stats.MAX_ROWS)
+        if schedule.next_slot is not None
+    }
