@@ -113,7 +113,7 @@ def code_of(job: JobDetails) -> Code:
 def of_job(job: JobDetails, code: Code, *, tell: bool) -> Carried:
     """Return what a job carries."""
     if not tell:
-        return _redacted(job.payload, job.result, job.errors)
+        return redacted(job.payload, job.result, job.errors)
     match code.kind:
         case "task":
             return of_task(job.payload, job.result, job.errors, task=code.found)
@@ -199,7 +199,8 @@ def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) 
         return words.text_of(payload), words.text_of(traceback)
 
 
-def _redacted(payload: str, result: str | None, errors: Any) -> Carried:
+def redacted(payload: str, result: str | None, errors: Any) -> Carried:
+    """Return only the size of the payload, and placeholders for the result and the tracebacks."""
     told = f"{REDACTED} {len(payload.encode('utf-8', 'surrogatepass')):,} bytes"
     return Carried(
         payload=told, result=None if result is None else REDACTED, attempts=_attempts(errors, lambda text: REDACTED)

@@ -11,6 +11,7 @@ from django_pgbus.observability.mcp.tools.health import pgbus_health
 from django_pgbus.observability.mcp.tools.jobs import pgbus_dead_letters, pgbus_job, pgbus_jobs
 from django_pgbus.observability.mcp.tools.locks import pgbus_concurrency, pgbus_locks
 from django_pgbus.observability.mcp.tools.queues import pgbus_queue, pgbus_queues
+from django_pgbus.observability.mcp.tools.schedules import pgbus_schedules
 from django_pgbus.observability.mcp.tools.streams import pgbus_stream, pgbus_streams
 from django_pgbus.observability.mcp.tools.throughput import pgbus_throughput
 from django_pgbus.observability.mcp.tools.why import pgbus_why
@@ -29,6 +30,7 @@ TOOLS: Final[dict[str, Tool]] = {
         pgbus_locks,
         pgbus_concurrency,
         pgbus_batches,
+        pgbus_schedules,
         pgbus_events,
         pgbus_event,
         pgbus_streams,

@@ -1,0 +1,127 @@
+"""The tool that lists schedules."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Annotated
+
+from pydantic import Field
+
+from django_pgbus.observability.mcp import contents, inputs, words
+from django_pgbus.schedules import stats
+from django_pgbus.schedules.skips import Skip
+from django_pgbus.schedules.stats import ScheduleStats, State
+from django_pgbus.tasks.lookup import task_at
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SkippedSlots:
+    """Consecutive skipped slots. `count` is null if there were too many to count. `job_id` is the job that blocked them."""
+
+    first: datetime
+    last: datetime
+    count: int | None
+    reason: str
+    job_id: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Schedule:
+    """
+    One schedule. It has either `cron` or `every_seconds`. `in_code` is true if @recurring declared it.
+
+    `queue` and `priority` are null where the task's own apply. `next_slot` is null while the schedule is paused or removed.
+    `skips` is newest first. `error` is the traceback of the last failure to enqueue, and empty after a success.
+    """
+
+    id: int
+    name: str
+    state: State
+    in_code: bool
+    task: str
+    payload: str
+    queue: str | None
+    priority: int | None
+    cron: str | None
+    every_seconds: float | None
+    timezone: str
+    missed: str
+    max_missed: int
+    overlap: str
+    paused_by: str
+    next_slot: datetime | None
+    late_seconds: float
+    last_slot: datetime | None
+    last_job_id: int | None
+    skips: list[SkippedSlots]
+    error: str
+    error_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Schedules:
+    """Schedules, highest id first. Pass `next` as `before` for the next page. `redacted` says why payloads are hidden."""
+
+    schedules: list[Schedule]
+    next: int | None
+    redacted: str
+
+
+def pgbus_schedules(
+    name: Annotated[inputs.Text, Field(description="Only schedules whose name contains this, in any case.")] = "",
+    state: Annotated[State | None, Field(description="Only schedules in this state; null for all.")] = None,
+    before: inputs.Before = None,
+    limit: inputs.Limit = 20,
+    include_payload: inputs.IncludePayload = False,  # noqa: FBT002
+) -> Schedules:
+    """
+    List the schedules of recurring tasks with their timing, next slot, last job, recently skipped slots and error.
+
+    A failing schedule could not enqueue its job. A removed one is no longer in the code of any running worker. For the
+    outcome of the last job, pass `last_job_id` to pgbus_job.
+    """
+    found = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
+    return Schedules(
+        schedules=[_schedule(one, show_payload=contents.may_tell(include_payload)) for one in found[:limit]],
+        next=found[limit - 1].id if len(found) > limit else None,
+        redacted=contents.why_redacted(include_payload),
+    )
+
+
+def _schedule(stored: ScheduleStats, *, show_payload: bool) -> Schedule:
+    definition = stored.definition
+    target, timing = definition.target, definition.timing
+    errors = [{"traceback": stored.error}]
+    if show_payload:
+        shown = contents.of_task(definition.payload, None, errors, task=task_at(target.path))
+    else:
+        shown = contents.redacted(definition.payload, None, errors)
+    return Schedule(
+        id=stored.id,
+        name=words.name(definition.name),
+        state=stored.state,
+        in_code=stored.in_code,
+        task=words.name(target.path),
+        payload=shown.payload,
+        queue=target.queue,
+        priority=target.priority,
+        cron=timing.cron,
+        every_seconds=None if timing.every is None else timing.every.total_seconds(),
+        timezone=timing.timezone,
+        missed=definition.missed,
+        max_missed=definition.max_missed,
+        overlap=definition.overlap,
+        paused_by=words.name(stored.paused_by),
+        next_slot=stored.next_slot,
+        late_seconds=round(stored.late_seconds, 3),
+        last_slot=stored.last_slot,
+        last_job_id=stored.last_job_id,
+        skips=[_skipped(skip) for skip in stored.skips],
+        error=shown.attempts[0].traceback,
+        error_at=stored.error_at,
+    )
+
+
+def _skipped(skip: Skip) -> SkippedSlots:
+    return SkippedSlots(first=skip.first, last=skip.last, count=skip.count, reason=skip.reason, job_id=skip.job_id)
