@@ -15,6 +15,7 @@ from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
 from django_pgbus import Limit, checks
+from django_pgbus.schedules import checks as schedule_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks.compat import task_backends
 
@@ -322,7 +323,10 @@ def test_a_server_that_is_too_old(monkeypatch):
 
 
 def test_the_table_of_checks_is_complete():
-    used = re.findall(r'id="pgbus\.([EWI]\d{3})"', inspect.getsource(checks) + inspect.getsource(task_checks))
+    used = re.findall(
+        r'id="pgbus\.([EWI]\d{3})"',
+        inspect.getsource(checks) + inspect.getsource(task_checks) + inspect.getsource(schedule_checks),
+    )
     listed = re.findall(r"\b([EWI]\d{3})\b", checks.__doc__)
     assert sorted(set(used)) == sorted(listed)
 

@@ -17,6 +17,7 @@ from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connectio
 from django_pgbus.worker import (
     doctor_permissions,
     doctor_project,
+    doctor_schedules,
     doctor_schema,
     doctor_sequences,
     doctor_server,
@@ -42,6 +43,7 @@ LOOKS: Final[dict[str, Look]] = {
     "queues": doctor_work.queues,
     "tasks": doctor_work.tasks,
     "events": doctor_work.events,
+    "schedules": doctor_schedules.look,
     "streams": doctor_streams.look,
     "autovacuum": doctor_vacuum.tables,
     "transactions": doctor_vacuum.transactions,

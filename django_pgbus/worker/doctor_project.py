@@ -12,6 +12,7 @@ from django.core.checks import CheckMessage
 from django.db import connections, router
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.schedules import registry
 from django_pgbus.worker.findings import Finding, Findings, Grade
 
 WORSE_HERE: Final = {"pgbus.W010"}  # missing migrations must not keep `migrate` from running, but a worker
@@ -21,6 +22,7 @@ NAMED: Final = 5  # models of a finding
 
 def configuration() -> Findings:
     """Look at settings, aliases and tasks by the system checks."""
+    registry.autodiscover(announce=False)  # The checks see only the schedules that have been imported.
     yield from checked("configuration", checks.run_checks(), "the system checks have nothing to say")
 
 

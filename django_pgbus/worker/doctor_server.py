@@ -11,6 +11,8 @@ from django.db import connections
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_WAIT, Listener
+from django_pgbus.schedules import stats as schedule_stats
+from django_pgbus.schedules.registry import registry
 from django_pgbus.worker import doctor_server_sql as sql
 from django_pgbus.worker import doctor_sql
 from django_pgbus.worker.findings import Finding, Findings, Grade
@@ -72,7 +74,8 @@ def room() -> Findings:
     cause, most, _ = min(limits, key=lambda limit: limit[1])
     fullest, allowed, used = max(limits, key=lambda limit: limit[2] / max(limit[1], 1))
     workers = doctor_sql.LIVING_WORKERS.rows()
-    needed = sum(worker.capacity + BESIDE_ITS_THREADS for worker in workers)
+    scheduler = 1 if registry.declarations or schedule_stats.any_exists() else 0
+    needed = sum(worker.capacity + BESIDE_ITS_THREADS + scheduler for worker in workers)
     short = needed > most
     full = used > allowed * NEARLY_FULL
     if short:

@@ -15,6 +15,7 @@ from django_pgbus.worker import doctor, doctor_project
 from django_pgbus.worker.findings import Finding, Grade
 from django_pgbus.worker.models import Worker
 from tests.jobs import noop
+from tests.scheduled import no_schedules_in_code
 from tests.sessions import execute
 from tests.streams.following import nothing_declared
 from tests.tiers import by_depth
@@ -49,7 +50,7 @@ def healthy(transactional_db: None) -> Iterator[None]:
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()
     worker_row()
-    with nothing_declared():
+    with nothing_declared(), no_schedules_in_code():
         if by_depth(quick=False, full=True):  # A full examination takes longer than most of these tests.
             assert complaints() == []
         yield

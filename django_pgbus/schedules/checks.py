@@ -1,0 +1,50 @@
+"""
+System checks of schedules.
+
+They see only the schedules that are already declared. Importing every app's `tasks` module would slow down each management
+command and run the code of third-party apps. `pgbus_doctor` imports those modules before it runs the checks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from django.core.checks import CheckMessage, Warning
+
+from django_pgbus.schedules.registry import registry
+from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.compat import AnyTask, InvalidTask
+from django_pgbus.tasks.lookup import checked_path
+
+# Settings for tests and development use these on purpose. By name, because Django and its backport each have their own.
+DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
+
+
+def check_recurring() -> Iterator[CheckMessage]:
+    """Yield a warning for each @recurring task that workers could not enqueue."""
+    for name, declaration in sorted(registry.declarations.items()):
+        try:
+            checked_path(declaration.task)
+        except InvalidTask as error:
+            yield Warning(
+                f"The schedule {name!r} cannot fire. {error}",
+                hint="Define the task at the top level of a module, with @recurring directly above @task.",
+                id="pgbus.W013",
+            )
+        if backend := _unsuitable_backend(declaration.task):
+            yield Warning(
+                f"The schedule {name!r} cannot fire: its task needs PgbusBackend, but uses {backend}.",
+                hint="Set the task's backend to an alias in TASKS that uses django_pgbus.PgbusBackend.",
+                id="pgbus.W012",
+            )
+
+
+def _unsuitable_backend(task: AnyTask) -> str | None:
+    try:
+        backend = type(task.get_backend())
+    except Exception:
+        return f"the alias {task.backend!r}, which cannot be loaded"
+    if issubclass(backend, PgbusBackend) or any(base.__name__ in DEVELOPMENT_BACKENDS for base in backend.__mro__):
+        return None
+    return backend.__name__
