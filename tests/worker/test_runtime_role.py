@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import os
 from contextlib import contextmanager
+from datetime import UTC, datetime
 
 import pytest
 from django.db import ProgrammingError, transaction
 
+from django_pgbus import recurring, schedule
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs, partitions, sweeps
-from django_pgbus.worker import doctor_permissions, doctor_server_sql, doctor_vacuum, sequences
+from django_pgbus.testing import fire_schedules
+from django_pgbus.worker import doctor_permissions, doctor_schedules, doctor_server_sql, doctor_vacuum, sequences
 from django_pgbus.worker.findings import Grade
+from tests.jobs import noop
 from tests.line import claim, put, succeed
+from tests.scheduled import no_schedules_in_code
 from tests.sessions import execute, sessions
 from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
 
@@ -73,6 +78,15 @@ def test_the_grants_that_the_doctor_names_are_enough_for_jobs():
         ids = put(2)
         assert succeed(*claim()) == set(ids)
         assert sequences.advance_all() == 0
+
+
+def test_the_grants_that_the_doctor_names_are_enough_for_schedules():
+    assert {"pgbus_schedules", "pgbus_schedule_versions"} <= follow_the_doctor()
+    with as_role(), no_schedules_in_code():
+        recurring(every=60)(noop)
+        schedule("at run time", noop, every=60)
+        assert len(fire_schedules(at=datetime(2090, 1, 1, tzinfo=UTC))) == 2
+        assert [one.grade for one in doctor_schedules.look()] == [Grade.OK]
 
 
 def test_a_log_grows_and_is_cut_back():
