@@ -1,0 +1,94 @@
+"""Real workers fire schedules."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+
+import pytest
+
+from django_pgbus import pause_schedule, schedule
+from tests.processes.harness import count, execute, sessions, until, value
+from tests.processes.slots import report_slot
+from tests.sessions import sessions as other_sessions
+from tests.settings import WORKER_APPS
+
+pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+
+WITH_SCHEDULE = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.recurring"]}
+
+
+def slots(name):
+    """Return the slots of this schedule's successful jobs, in seconds and in order."""
+    results = [json.loads(result) for (result,) in execute("SELECT result::text FROM pgbus_archive")]
+    return sorted(slot for schedule_name, slot in results if schedule_name == name)
+
+
+def are_consecutive(seconds):
+    return seconds == [seconds[0] + number for number in range(len(seconds))]
+
+
+def move_back(seconds):
+    execute(
+        "UPDATE pgbus_schedules SET next_slot = next_slot - %s * interval '1s', due_at = due_at - %s * interval '1s'",
+        seconds,
+        seconds,
+    )
+
+
+def test_each_slot_runs_once_while_workers_are_killed(runworker):
+    names = [f"schedule-{number}" for number in range(20)]
+    for name in names:
+        schedule(name, report_slot, every=1, missed="all", args=[name])
+    worker = runworker("--processes=2", settings=WITH_SCHEDULE)
+    for pid in worker.ready(2):
+        fired = value("SELECT max(last_job_id) FROM pgbus_schedules")
+        until(lambda fired=fired: value("SELECT max(last_job_id) FROM pgbus_schedules") != fired)
+        os.kill(pid, signal.SIGKILL)
+    before = len(slots("code"))
+    until(lambda: len(slots("code")) > before + 1)
+    for name in [*names, "code"]:
+        pause_schedule(name)
+    until(lambda: count("pgbus_messages") == 0)
+    for name in [*names, "code"]:
+        assert are_consecutive(slots(name))
+        assert slots(name)[-1] + 1 == value(
+            "SELECT extract(epoch FROM next_slot) FROM pgbus_schedules WHERE name = %s", name
+        )
+
+
+def test_burst_fires_what_is_due_once_and_exits(runworker):
+    schedule("due", report_slot, every=1, args=["due"])
+    schedule("later", report_slot, every=3000 * 86400, args=["later"])
+    move_back(10)
+    assert runworker("--burst", "--processes=2", settings=WITH_SCHEDULE).wait() == 0
+    # Each of the two processes fires once, and a new slot may come due between their starts.
+    assert len(set(slots("due"))) == len(slots("due")) in (1, 2)
+    assert slots("later") == []
+    assert count("pgbus_schedules") == 3
+
+
+def test_scheduler_connects_only_after_the_first_schedule_is_created(runworker):
+    worker = runworker(settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.unimportable"]})
+    worker.ready()
+    assert sessions("pgbus%heart%") == 1
+    assert sessions("pgbus%scheduler%") == 0
+    schedule("new", report_slot, every=1, args=["new"])
+    until(lambda: slots("new"))
+    assert sessions("pgbus%scheduler%") == 1
+    assert worker.stop() == 0
+    assert "tests.processes.unimportable.tasks" in worker.log
+    assert "tests.processes.unimportable.schedules" in worker.log
+
+
+def test_blocked_sweep_delays_no_slot(runworker):
+    with other_sessions() as other:
+        other.open()
+        other.sql("LOCK TABLE pgbus_dead_letters")
+        runworker(settings=WITH_SCHEDULE, sweep_every=0.05).ready()
+        until(lambda: value("SELECT count(*) FROM pg_locks WHERE NOT granted"))
+        fired = value("SELECT max(last_job_id) FROM pgbus_schedules")
+        until(lambda: value("SELECT max(last_job_id) FROM pgbus_schedules") != fired)
+        other.roll_back()
+    until(lambda: slots("code"))

@@ -1,0 +1,3 @@
+"""An installed app whose `schedules` module exits when it is imported."""
+
+raise SystemExit(3)

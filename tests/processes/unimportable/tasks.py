@@ -1,0 +1,3 @@
+"""An installed app whose `tasks` module cannot be imported."""
+
+raise RuntimeError("The broker is not configured.")
