@@ -55,6 +55,10 @@ PIN_PLANS = SessionSettings(
 )
 # For the sweeps, which do sort and group: a plan made while a table was empty is kept while it fills.
 BY_INDEX = SessionSettings(sql="SELECT set_config('enable_seqscan', 'off', false)")
+# For the scheduler. With stale statistics, a bitmap scan would read and sort all due schedules for each batch.
+IN_INDEX_ORDER = SessionSettings(
+    sql="SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false)"
+)
 # What somebody set for all sessions of the database or role: ours rest for long, and are written for READ COMMITTED. Their
 # statements take less than a millisecond; before PostgreSQL 18 a pinned plan looks so expensive that each would be
 # compiled for half a second. The server is to notice a host that was cut off as we do: meanwhile it keeps what a session has

@@ -18,6 +18,7 @@ from django_pgbus.tasks.lookup import checked_path, find_task
 Overlap = Literal["allow", "skip"]
 
 MAX_NAME_CHARS: Final = 200
+MAX_ACTOR_CHARS: Final = 1000
 DEFAULT_MAX_MISSED: Final = 100
 MAX_MISSED_LIMIT: Final = 1000
 
@@ -45,8 +46,12 @@ class Target:
 
     def load(self) -> AnyTask:
         """Import the task and apply the options. Raises whatever importing it raises."""
+        return self.apply(find_task(self.path))
+
+    def apply(self, task: AnyTask) -> AnyTask:
+        """Return the task with these options. Raises an error if its backend refuses them."""
         options: dict[str, Any] = {"backend": self.backend, "queue_name": self.queue, "priority": self.priority}
-        return find_task(self.path).using(**{name: value for name, value in options.items() if value is not None})
+        return task.using(**{name: value for name, value in options.items() if value is not None})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +75,15 @@ def check_name(name: object) -> str:
             field="name",
         )
     return name
+
+
+def check_actor(by: object) -> None:
+    """Raise InvalidSchedule unless this text can be stored as the one who paused a schedule."""
+    if not isinstance(by, str) or len(by) > MAX_ACTOR_CHARS or "\x00" in by:
+        raise InvalidSchedule(
+            f"by must be a string of at most {MAX_ACTOR_CHARS} characters without NUL, got {short_repr(by)}.",
+            field="by",
+        )
 
 
 def check_task(task: object) -> None:

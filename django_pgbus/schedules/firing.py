@@ -35,10 +35,13 @@ from django_pgbus.tasks import payload
 from django_pgbus.tasks.bulk import Outcome
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.failures import Scrub, describe
+from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction
 MAX_JOBS: Final = 2000  # per transaction; the schedule that exceeds it is the last one
+# Counting the missed slots of many cron expressions is slow. Stop well before IDLE_TIMEOUT would end the transaction.
+MAX_PLANNING_SECONDS: Final = 0.5
 RETRY_AFTER_LOCK: Final = timedelta(seconds=0.5)
 RETRY_AFTER_ERROR: Final = timedelta(seconds=10)
 EXCLUDE_TASK_SECONDS: Final = 60.0
@@ -125,13 +128,7 @@ class _Batch:
     def fire(self, schedules: Sequence[StoredSchedule]) -> None:
         done: list[_Due] = []
         for target, group in self._plan(schedules).items():
-            try:
-                task = target.load()
-            except (Exception, SystemExit) as error:
-                # Another worker may have the task, as during a deploy. So the rows stay due, and this process ignores them.
-                self.unknown_tasks.append(target.path)
-                self._record_error([due.stored for due in group], error, retry_at=None)
-            else:
+            if (task := self._load(target, [due.stored for due in group])) is not None:
                 done += self._enqueue(task, group)
         if done:
             self._advance(done)
@@ -141,11 +138,11 @@ class _Batch:
             signal.send_robust(sender=None, **named)
 
     def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
-        """Work out the due slots, and group the schedules by task. Those beyond MAX_JOBS are left for the next batch."""
+        """Work out the due slots, and group the schedules by task. Those beyond a limit are left for the next batch."""
         previous = [one.last_job_id for one in schedules if one.definition.overlap == "skip" and one.last_job_id]
         unfinished = {id for (id,) in sql.UNFINISHED_JOBS.tuples(ids=previous)} if previous else set()
         groups: dict[Target, list[_Due]] = defaultdict(list)
-        planned = 0
+        planned, deadline = 0, time.monotonic() + MAX_PLANNING_SECONDS
         for stored in schedules:
             definition = stored.definition
             try:
@@ -157,9 +154,24 @@ class _Batch:
                 continue
             groups[definition.target].append(_Due(stored, slots, overlaps=stored.last_job_id in unfinished))
             planned += len(slots.to_enqueue)
-            if planned >= MAX_JOBS:
+            if planned >= MAX_JOBS or time.monotonic() >= deadline:
                 break
         return groups
+
+    def _load(self, target: Target, schedules: Sequence[StoredSchedule]) -> AnyTask | None:
+        """Return the task of these schedules, or record why it cannot be loaded."""
+        try:
+            task = find_task(target.path)
+        except (Exception, SystemExit) as error:
+            # Another worker may have the task, as during a deploy. So the rows stay due, and this process ignores them.
+            self.unknown_tasks.append(target.path)
+            self._record_error(schedules, error, retry_at=None)
+            return None
+        try:
+            return target.apply(task)
+        except Exception as error:  # The queue or backend was removed. Other schedules of the task may still work.
+            self._record_error(schedules, error, retry_at=self._now + RETRY_AFTER_ERROR)
+            return None
 
     def _enqueue(self, task: AnyTask, group: list[_Due]) -> list[_Due]:
         """Enqueue the jobs of these schedules. Return the schedules for which that worked."""
@@ -170,7 +182,7 @@ class _Batch:
             with transaction.atomic(using=database()):
                 outcomes = iter(jobs.enqueue_slots(task, slots))
         except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
-            if is_connection_loss(error):
+            if is_connection_loss(error) and not connections[database()].is_usable():  # It may be another database.
                 raise
             if is_conflict(error) and self._limits_waits:
                 wait_at_most(NO_PATIENCE)  # Many schedules may wait for the same transaction.

@@ -19,6 +19,7 @@ from django_pgbus.schedules.definition import (
     Definition,
     Overlap,
     Target,
+    check_actor,
     check_name,
     check_policies,
     check_task,
@@ -108,6 +109,7 @@ def unschedule(name: str) -> bool:
 def pause_schedule(name: str, *, by: str = "") -> bool:
     """Pause a schedule. Return False if it was already paused. Raises ScheduleDoesNotExist. Locks: schedules."""
     check_name(name)
+    check_actor(by)
     with transaction.atomic(using=database()):
         stored = _lock_existing(name)
         if stored.paused:
@@ -124,6 +126,7 @@ def resume_schedule(name: str, *, by: str = "") -> bool:
     Raises ScheduleDoesNotExist. Locks: schedules.
     """
     check_name(name)
+    check_actor(by)
     with transaction.atomic(using=database()):
         stored = _lock_existing(name)
         if not stored.paused:

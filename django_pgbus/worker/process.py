@@ -12,6 +12,7 @@ import random
 import threading
 import time
 import uuid
+from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any, Final
 
@@ -20,6 +21,7 @@ from django_pgbus.events import handlers, subscriptions
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
 from django_pgbus.schedules import registry as schedules
+from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks.executor import Executor, Outcome
@@ -62,7 +64,7 @@ def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, rep
     handlers.autodiscover()
     schedules.autodiscover()
     schedules.registry.in_use_by_worker = True
-    return Process(plan, worker, supervisor, reports, name, asked).run()
+    return Process(plan, worker, supervisor, reports, name, asked, schedules.registry.definitions()).run()
 
 
 class Process:
@@ -76,6 +78,7 @@ class Process:
         reports: Reports | None,
         name: str,
         asked: Demands,
+        schedules_in_code: Sequence[Definition] = (),
     ) -> None:
         self._plan = plan
         self._asked = asked
@@ -124,7 +127,7 @@ class Process:
             told=self._after_settlement,
             lost=self._armed,
         )
-        self._scheduler = Scheduler(plan)
+        self._scheduler = Scheduler(plan, schedules_in_code)
         self._listener = Listener(self._hear, self._catch_up)
         self._heart = Heart(
             plan=plan,

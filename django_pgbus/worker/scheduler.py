@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
+from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
-from django_pgbus.schedules.registry import registry
 from django_pgbus.worker.connected import ConnectedLoop
 from django_pgbus.worker.loop import LONGEST_WAIT
 from django_pgbus.worker.plan import ProcessPlan
@@ -31,12 +32,13 @@ class Scheduler(ConnectedLoop):
 
     part = "scheduler"
 
-    def __init__(self, plan: ProcessPlan) -> None:
+    def __init__(self, plan: ProcessPlan, schedules_in_code: Sequence[Definition]) -> None:
         super().__init__()
         self._plan = plan
-        self._version = CodeVersion(registry.definitions(), lease_seconds=plan.lease)
+        self._version = CodeVersion(schedules_in_code, lease_seconds=plan.lease)
         self._firer = Firer(self._version.fingerprint)
         self._table_has_rows: bool | None = None  # unknown until the first heartbeat
+        self._notified = False  # since the last heartbeat
         self._next_sync = 0.0
         self._has_connected = False
         self._may_roll_back_at = 0.0
@@ -45,14 +47,16 @@ class Scheduler(ConnectedLoop):
         self.burst_done_at: float | None = None  # by the monotonic clock
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
-        """Take note of whether any schedule exists. The heartbeat and notifications report that, from their threads."""
+        """Take note of whether any schedule exists. Each heartbeat reports that, from its own thread."""
+        # A heartbeat that began before the first schedule was committed must not undo its notification.
+        has_rows, self._notified = has_rows or self._notified, False
         before, self._table_has_rows = self._table_has_rows, has_rows
         if has_rows != before:
             self.wake()
 
     def schedules_changed(self) -> None:
         """Look up the next slot again."""
-        self._table_has_rows = True
+        self._notified = self._table_has_rows = True
         self.wake()
 
     def drain(self) -> None:
@@ -72,7 +76,7 @@ class Scheduler(ConnectedLoop):
 
     def connected(self) -> None:
         """Prefer indexes whatever the statistics say, and renew the code version first."""
-        BY_INDEX.hold()
+        IN_INDEX_ORDER.hold()
         if self._has_connected:  # Newer workers get one lease to reconnect too.
             self._may_roll_back_at = time.monotonic() + self._plan.lease
         self._has_connected, self._next_sync = True, 0.0
