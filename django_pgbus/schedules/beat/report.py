@@ -7,13 +7,13 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from django_pgbus.schedules.beat.plan import Step
+from django_pgbus.schedules.beat.plan import Action, Step
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.masking import masked
 
 # The label of each action in a dry run, and after --apply.
-LABELS: Final = {
+LABELS: Final[dict[Action, tuple[str, str]]] = {
     "create": ("Would create", "Created"),
     "update": ("Would update", "Updated"),
     "leave": ("Unchanged", "Unchanged"),
