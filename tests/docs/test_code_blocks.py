@@ -12,6 +12,7 @@ import pytest
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
 from tests.docs.pages import all_blocks, blocks_of
+from tests.scheduled import no_schedules_in_code
 from tests.streams.following import nothing_declared
 
 PYTHON = all_blocks("python")
@@ -32,7 +33,7 @@ def module(request: pytest.FixtureRequest) -> Iterator[ModuleType]:
     made = ModuleType("docs_" + request.param.removesuffix(".md").replace("/", "_").replace("-", "_"))
     made.__file__ = f"docs/{request.param}"
     sys.modules[made.__name__] = made
-    with nothing_declared():
+    with nothing_declared(), no_schedules_in_code():
         yield made
     del sys.modules[made.__name__]
     handlers.clear()
@@ -48,3 +49,11 @@ def test_what_is_marked_runs(module: ModuleType) -> None:
         if block.language == "python" and block.mark == "run":
             code = compile("\n" * block.line + block.text, f"docs/{page}", "exec")
             exec(code, module.__dict__)
+
+
+@pytest.mark.parametrize("module", ["guides/schedules.md"], indirect=True)
+def test_the_test_in_the_schedules_guide_passes(module: ModuleType, db: None) -> None:
+    for block in blocks_of("guides/schedules.md"):
+        if block.mark in ("run", "test"):
+            exec(compile("\n" * block.line + block.text, f"docs/{block.page}", "exec"), module.__dict__)
+    module.test_books_are_closed_for_yesterday(db)
