@@ -4,6 +4,7 @@ from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
+import time_machine
 from django.test import TestCase
 from django.utils import timezone
 
@@ -66,10 +67,10 @@ def test_a_naive_time_is_in_the_current_zone_even_when_the_clocks_change():
         assert fired_slots(datetime.fromisoformat("2021-03-28 03:00")) == [datetime(2021, 3, 28, 1, tzinfo=UTC)]
 
 
-def test_the_default_time_follows_a_frozen_clock(monkeypatch):
+def test_the_default_time_follows_a_frozen_clock():
     recurring(**DAILY)(report_slot)
-    monkeypatch.setattr(timezone, "now", lambda: SLOT)
-    assert fired_slots(None) == [SLOT]
+    with time_machine.travel(SLOT, tick=False):
+        assert fired_slots(None) == [SLOT]
 
 
 def test_new_arguments_keep_the_count_and_a_new_timing_restarts_it():
