@@ -13,11 +13,11 @@ from django.db import connection, transaction
 
 from tests.processes.harness import RunWorker, execute
 from tests.processes.server import Server
-from tools.chaos import events, records, tables
+from tools.chaos import events, records, schedules, tables
 from tools.chaos.causes import Causes
 from tools.chaos.checks import check
 from tools.chaos.faults import Faults
-from tools.chaos.fleet import LEASE, PROCESSES, Fleet
+from tools.chaos.fleet import APPS, LEASE, PROCESSES, Fleet
 from tools.chaos.producers import KINDS, Producer
 from tools.chaos.samples import Sampler
 from tools.chaos.streams import Streams
@@ -78,7 +78,8 @@ class Chaos:
     def __init__(self, plan: Plan, start: Callable[..., RunWorker], server: Server, folder: Path) -> None:
         self.plan = plan
         self.server = server
-        self.fleet = Fleet(start, server, folder, {"TOTALS_TAKE": plan.totals_take})
+        apps = [*APPS, schedules.APP] if "schedules" in plan.kinds else APPS
+        self.fleet = Fleet(start, server, folder, {"TOTALS_TAKE": plan.totals_take, "INSTALLED_APPS": apps})
         self.faults = Faults(self.fleet, server, plan.seed, plan.faults)
         self.found = Found(settings={**asdict(plan), "lease": LEASE})
         self.starved: list[float] = []
@@ -89,6 +90,7 @@ class Chaos:
         began = time.monotonic()
         execute(tables.CREATE)
         events.declare()
+        self.schedules = schedules.Schedules(enabled="schedules" in self.plan.kinds)
         wanted = STREAM_PRODUCERS if "streams" in self.plan.kinds else 0
         self.streams = Streams(self.server, self.plan.seed, wanted, lambda: self._pace)
         sampler = Sampler(self.server.postgres.dsn, self.fleet.children, self.starved.append)
@@ -104,6 +106,7 @@ class Chaos:
             _end(everybody)
             self.streams.end_prepared()
             self.faults.calm()
+            self.schedules.end(self.plan.patience, self.faults.revive)
             unsettled = self.settle()
             time.sleep(QUIET)
             sampler.stopping.set()
@@ -210,8 +213,9 @@ class Chaos:
         found.wrong = check(books, sampler.samples, processes=len(self.fleet.members) * PROCESSES) | events.check(
             causes
         )
-        found.wrong |= self.streams.check(causes, self.faults.happened["restart"])
+        found.wrong |= self.streams.check(causes, self.faults.happened["restart"]) | self.schedules.check()
         found.workload = books.workload() | {"events": events.workload(), "streams": self.streams.workload()}
+        found.workload["schedules"] = self.schedules.workload()
         found.wrong["producers"] = [
             f"{producer.name}: {producer.failed!r}" for producer in producers if producer.failed is not None
         ]

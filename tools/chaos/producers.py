@@ -14,7 +14,7 @@ from typing import Any, Final
 from django.db import connection, transaction
 
 from django_pgbus import Batch, publish_many
-from tools.chaos import events, tasks
+from tools.chaos import events, schedules, tasks
 from tools.chaos.tables import SENT
 from tools.storm import batches, event_handlers
 from tools.storm.sending import Sender
@@ -42,6 +42,7 @@ KINDS: Final[dict[str, int]] = {
     "rolled_back": 6,
     "old_new": 3,
     "events": 8,
+    "schedules": 4,
     "streams": 0,  # by producers of their own
 }
 AGAIN: Final = 0.15  # of the events are published once more
@@ -157,6 +158,13 @@ class Producer(Sender):
             publish_many([(event_handlers.TOPIC, body) for body in bodies], event_ids=ids)
         self._events = [*self._events[-50:], *ids]
         self.tried["events"] += len(ids)
+
+    def send_schedules(self) -> None:
+        """Create or edit a schedule, and keep its row locked for a moment."""
+        with transaction.atomic():
+            schedules.save(self.random.choice(list(schedules.AT_RUN_TIME)), self._seconds())
+            self.stopping.wait(self._seconds(0.0, 0.1))
+        self.tried["schedules"] += 1
 
     def send_rolled_back(self) -> None:
         """Enqueue in a caller's transaction that ends in nothing."""

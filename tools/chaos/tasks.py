@@ -208,6 +208,11 @@ def in_batch_dies(context: Any, seconds: float) -> None:
     raise Expected
 
 
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
+def scheduled(context: Any, schedule_name: str, seconds: float) -> None:
+    _run("scheduled", context, seconds)
+
+
 # A rolling deploy: the version before does not know `new`, the version after has lost `old`.
 VERSION: Final = getattr(settings, "CHAOS_VERSION", "both")
 
