@@ -57,11 +57,16 @@ def test_run_starts_python_with_the_package():
 
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-def test_bench_streams_handles_every_entry_once(postgres_programs):
-    result = dev_json("bench", "streams", "--runs=1", "--seconds=0.2", "--jobs=1000", "--parts=paced,claim")
-    assert result["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0}
-    assert result["median"]["paced_rate"] > 0
-    assert result["median"]["claim_1"] > 0
+def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs):
+    # One call, so that both benchmarks share the server and its migrated template.
+    options = ("--runs=1", "--seconds=0.2", "--jobs=1000", "--parts=paced,claim")
+    parts = dev_json("bench", "all", "--only=streams,schedules", *options)["parts"]
+    streams, schedules = parts["streams"], parts["schedules"]
+    assert streams["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0}
+    assert streams["median"]["paced_rate"] > 0
+    assert streams["median"]["claim_1"] > 0
+    assert schedules["checks"] == {"lost": 0, "doubled": 0}
+    assert min(schedules["median"][name] for name in ("plain_s", "unique_s", "enqueue_p99_ms")) > 0
 
 
 @pytest.mark.processes
@@ -75,6 +80,7 @@ def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     assert sum(result["faults"].values()) >= 2
     assert result["workload"]["plain"]["sent"] > 0
     assert result["workload"]["streams"]["sent"] > 0
+    assert result["workload"]["schedules"]["enqueued"] > 0
     assert result["seen"]["connections through the proxy"] > 0
 
 

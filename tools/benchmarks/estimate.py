@@ -31,6 +31,7 @@ TAKES: Final = {
     "burst": Takes(5, 15),
     "hotkey": Takes(5, 60),
     "streams": Takes(200, 90),
+    "schedules": Takes(5, 140, runs=SOME),
     "batch": Takes(5, 15, runs=SOME),
     "events": Takes(5, 40, runs=SOME),
     "storm": Takes(5, 75, runs=1),

@@ -1,4 +1,4 @@
-"""The goals P1 to P10 in words, in their order, and whether they are reached."""
+"""The goals P1 to P11 in words, in their order, and whether they are reached."""
 
 from __future__ import annotations
 
@@ -119,6 +119,18 @@ GOALS: Final = {
             "P10.longest_wait_s": Part(1.0, "longest wait for a lock", "s", at_most=True),
             "P10.lost": Part(0, "tasks that did not run", "", at_most=True),
             "P10.doubled": Part(0, "tasks that ran twice", "", at_most=True),
+        },
+    ),
+    "P11": Wanted(
+        "10,000 schedules and one worker process",
+        "schedules",
+        {
+            "P11.late_p99": Part(100.0, "lateness of a slot's enqueue, 99th percentile", "ms", at_most=True),
+            "P11.plain": Part(5.0, "all due at once, until the last is enqueued", "s", at_most=True),
+            "P11.unique": Part(5.0, "the same with uniqueness keys", "s", at_most=True),
+            # The margin is for one lookup more or fewer within the measured time.
+            "P11.idle_statements": Part(1.1, "lookups while none is due, relative to one schedule", at_most=True),
+            "P11.idle_buffers": Part(5, "buffers per lookup: one descent of the index and one row", "", at_most=True),
         },
     ),
 }

@@ -4,8 +4,8 @@ Run a benchmark and print what it found.
     python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
-BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, batch, events, storm, budget, or
-all of them.
+BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, batch, events, storm,
+budget, or all of them.
 
 A small table for people; with `--json` one JSON object as the last line, or the record of all of them in a file, which is
 written after each, and added to with `--only`, `--resume` or a single BENCH. README.md says how to read it.
@@ -116,7 +116,9 @@ def parser() -> argparse.ArgumentParser:
     made.add_argument("--only", metavar="NAMES", help="of all, only these; what the record has of others stays")
     made.add_argument("--resume", action="store_true", help="of all, only what the record does not have")
     made.add_argument("--runs", type=int, default=5, help="runs, of which the medians are told")
-    made.add_argument("--jobs", type=int, help="jobs of a run (latency: samples; streams: entries to claim)")
+    made.add_argument(
+        "--jobs", type=int, help="jobs of a run (latency: samples; streams: entries to claim; schedules: schedules)"
+    )
     made.add_argument("--rows", type=int, default=1_000_000, help="rows that are there already (depth, snapshot)")
     made.add_argument("--seconds", type=float, help="length of a run or block, where there is one")
     made.add_argument("--parts", default="", metavar="NAMES", help="of streams, only these (cases/streams.py)")

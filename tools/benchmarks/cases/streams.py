@@ -116,7 +116,7 @@ def _environment(**variables: str) -> Iterator[None]:
 @contextlib.contextmanager
 def _followed(bench: Bench, *options: str) -> Iterator[tuple[Database, Followed, Worker]]:
     """Run a worker that follows the stream, in a database of its own."""
-    with bench.server.fresh("pgbus_streams", bench.install_ours) as database:
+    with bench.fresh(OURS) as database:
         OURS.run(bench.counters, database, "declare", module=MODULE)
         database.settle()
         bench.counters.clear()

@@ -1,10 +1,10 @@
-"""Tasks that do nothing but say that they started; one is limited."""
+"""Tasks that do nothing but say that they started."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from django_pgbus import limits_concurrency, task
+from django_pgbus import ensures_uniqueness, limits_concurrency, task
 from tools.benchmarks import counters
 
 
@@ -27,4 +27,15 @@ def mark(number: int, **kwargs: Any) -> None:
 @limits_concurrency(to=4, key=lambda key, **kwargs: key)
 @task
 def limited(key: str, **kwargs: Any) -> None:
+    counters.hit()
+
+
+@task
+def of_schedule(number: int) -> None:
+    counters.hit()
+
+
+@ensures_uniqueness(key=lambda number: f"schedule-{number}")
+@task
+def unique_of_schedule(number: int) -> None:
     counters.hit()
