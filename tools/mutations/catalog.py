@@ -133,6 +133,14 @@ MUTATIONS = (
         new="",
         tests=("tests/races/test_ranges.py",),
     ),
+    # Schedules
+    Mutation(
+        "due-schedule-not-locked",
+        after="ORDER BY schedule.due_at LIMIT %(limit)s::int",
+        old="FOR UPDATE SKIP LOCKED",
+        new="",
+        tests=("tests/races/test_schedules.py",),
+    ),
     # Admin
     Mutation(
         "admin-action-without-permission",
