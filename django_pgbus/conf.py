@@ -93,6 +93,11 @@ class Settings:
         "What a task declares as sensitive stays masked.",
         kind="flag",
     )
+    SCHEDULABLE_TASKS: tuple[str, ...] = _setting(
+        (),
+        "Dotted paths of the tasks that can be scheduled in the admin: a list, or a comma-separated string.",
+        kind="paths",
+    )
 
     @property
     def beat_interval(self) -> float:
@@ -162,6 +167,8 @@ def _read(setting: Any, value: Any) -> Any:
         if not isinstance(value, str):
             raise TypeError(f"must be a string, not {type(value).__name__}.")
         return value
+    if kind == "paths":
+        return _paths(value)
     if kind == "flag":
         if not isinstance(value, bool):
             raise TypeError(f"must be True or False, not {short_repr(value)}.")
@@ -183,8 +190,19 @@ def _read(setting: Any, value: Any) -> Any:
     return value if kind == "count" else float(value)
 
 
+def _paths(value: Any) -> tuple[str, ...]:
+    if not isinstance(value, (list, tuple)):
+        raise TypeError(f"must be a list of dotted paths, not {short_repr(value)}.")
+    for path in value:
+        if not isinstance(path, str) or "." not in path or not all(name.isidentifier() for name in path.split(".")):
+            raise ValueError(f"must contain dotted paths such as 'shop.tasks.send_digest', not {short_repr(path)}.")
+    return tuple(dict.fromkeys(value))
+
+
 def _parse(text: str, kind: str) -> Any:
-    """Return the flag or number that a string stands for, or the string itself if it is neither."""
+    """Return the flag, list or number that a string stands for, or the string itself if it is none of these."""
+    if kind == "paths":
+        return text.replace(",", " ").split()
     if kind == "flag":
         return _FLAGS.get(text.strip().lower(), text)
     if kind != "text":

@@ -139,3 +139,17 @@ def test_the_alias_is_the_one_the_routers_write_to():
 def test_the_alias_can_be_said():
     with override_settings(PGBUS={"DATABASE": "other"}, DATABASE_ROUTERS=[]):
         assert database() == "other"
+
+
+@pytest.mark.parametrize(
+    ("value", "paths"),
+    [(["a.b", "c.d", "a.b"], ("a.b", "c.d")), ("a.b, c.d", ("a.b", "c.d")), ("a.b", ("a.b",)), ("", ()), ([], ())],
+)
+def test_schedulable_tasks_are_a_list_or_a_comma_separated_string(value, paths):
+    with override_settings(PGBUS={"SCHEDULABLE_TASKS": value}):
+        assert paths == get_settings().SCHEDULABLE_TASKS
+
+
+@pytest.mark.parametrize("value", [None, 3, ["send"], ["shop.*"], [print], "shop.tasks.a;shop.tasks.b"])
+def test_schedulable_tasks_must_be_dotted_paths(value):
+    assert "SCHEDULABLE_TASKS" in complaint(SCHEDULABLE_TASKS=value)

@@ -1,9 +1,9 @@
 """
-The pages of pgbus in Django's admin: jobs, batches, events, streams, locks, queues, workers, insights.
+The pages of pgbus in Django's admin: jobs, batches, schedules, events, streams, locks, queues, workers, insights.
 
 The overview stands at the head of their list (`overview.py`). Registered with the default site; a site of your own gets
-them by `register(site)`. All are read-only but for decisions that have their own permission, a confirmation and an entry
-in the log (`base.py` holds the rules).
+them by `register(site)`. Only schedules can be added and edited. Every other change is an action with its own permission, a
+confirmation and a log entry (`base.py` holds the rules).
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from django_pgbus.admin.jobs import ArchivedAdmin, DelayedAdmin, MessageAdmin
 from django_pgbus.admin.locks import LocksAdmin
 from django_pgbus.admin.parked import ParkedAdmin
 from django_pgbus.admin.queues import QueueAdmin
+from django_pgbus.admin.schedules.page import ScheduleAdmin
 from django_pgbus.admin.streams import StreamsAdmin
 from django_pgbus.admin.workers import WorkerAdmin
 from django_pgbus.batches.models import Batch
@@ -26,6 +27,7 @@ from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.events.models import Subscription
 from django_pgbus.insights.models import RunCount
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message, QueueState
+from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.worker.models import Worker
 
@@ -38,6 +40,7 @@ PAGES = {
     Archived: ArchivedAdmin,
     DeadLetter: DeadLetterAdmin,
     Batch: BatchAdmin,
+    Schedule: ScheduleAdmin,
     Subscription: EventsAdmin,  # and what becomes of events beside them
     StreamLog: StreamsAdmin,
     Semaphore: LocksAdmin,  # and the uniqueness keys beside them

@@ -18,6 +18,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin import overview_cards, overview_tables, overview_warnings, words
 from django_pgbus.admin.reading import Found, read
+from django_pgbus.admin.schedules.states import count_problems
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.events import stats as event_stats
@@ -27,6 +28,7 @@ from django_pgbus.insights.models import RunCount
 from django_pgbus.insights.stats import Window
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
+from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.worker import hindrances, waiting
@@ -59,6 +61,7 @@ PARTS: Final[dict[str, Part]] = {
     "subscriptions": Part(label=_("subscriptions"), ask=lambda: event_stats.subscriptions(), pages=(Subscription,)),
     "streams": Part(label=_("streams"), ask=lambda: stream_stats.overview(MOST_STREAMS + 1), pages=(StreamLog,)),
     "alarms": Part(label=_("alarms of streams"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
+    "schedules": Part(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
     "unknown": Part(label=_("tasks that wait"), ask=lambda: hindrances.unknown_tasks(), pages=(Message,)),
     "series": Part(label=_("what ran in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)),
     "rates": Part(label=_("rates of the queues"), ask=lambda: insights.rates(), pages=(RunCount,)),

@@ -15,6 +15,7 @@ from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import DeadLetter, Message, QueueState
 from django_pgbus.queues.stats import QueueStats
+from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import Alarms
 from django_pgbus.worker import hindrances
@@ -47,6 +48,7 @@ def warnings(pages: Pages, found: Found) -> Iterator[Warning]:
         )
         yield _lost(pages[DeadLetter], text % {"number": words.count(died)})
     yield from _first(_unknown(pages, found.get("unknown") or ()))
+    yield from _of_schedules(pages, found.get("schedules") or {})
     yield from _of_streams(pages, found.get("alarms"))
     yield from _first(_open(found))
     yield from _dead_rows(found.get("tables") or ())
@@ -154,6 +156,15 @@ def _unknown(pages: Pages, paths: Sequence[str]) -> Iterator[Warning]:
         text = gettext("%(task)s waits, and the code of this server does not have it.")
         url = f"{pages[Message]}?{urlencode({'q': path.encode('utf-8', 'replace')})}"
         yield _waiting(url, text % {"task": words.shortened(path, 200)})
+
+
+def _of_schedules(pages: Pages, problems: Mapping[str, int]) -> Iterator[Warning]:
+    if failing := problems.get("failing"):
+        text = ngettext("%(number)s schedule is failing.", "%(number)s schedules are failing.", failing)
+        yield _lost(f"{pages[Schedule]}?state=failing", text % {"number": words.number(failing)})
+    if late := problems.get("late"):
+        text = ngettext("%(number)s schedule is late.", "%(number)s schedules are late.", late)
+        yield _lost(f"{pages[Schedule]}?state=late", text % {"number": words.number(late)})
 
 
 def _of_streams(pages: Pages, alarms: Alarms | None) -> Iterator[Warning]:

@@ -22,6 +22,7 @@ from django_pgbus.models import (
     Delayed,
     EntryException,
     Message,
+    Schedule,
     Semaphore,
     StreamLog,
     Subscription,
@@ -51,6 +52,7 @@ class Places:
     subscription: Subscription
     stream: StreamLog
     failed: EntryException
+    schedule: Schedule
 
 
 @pytest.fixture
@@ -101,6 +103,15 @@ def places() -> Places:
         rows.a_subscription(),
         stream,
         a_dead(group, 3),
+        Schedule.objects.create(
+            name="nightly",
+            task=rows.TASK,
+            payload=rows.payload(7),
+            cron="30 2 * * *",
+            timezone="UTC",
+            next_slot=rows.now(),
+            due_at=rows.now(),
+        ),
     )
 
 

@@ -11,6 +11,7 @@ VIEWS: Final = {
     "deadletter": "view_deadletter",
     "blockedexecution": "view_blockedexecution",
     "batch": "view_batch",
+    "schedule": "view_schedule",
     "subscription": "view_subscription",
     "streamlog": "view_streamlog",
     "semaphore": "view_semaphore",
@@ -18,6 +19,7 @@ VIEWS: Final = {
     "worker": "view_worker",
     "runcount": "view_runcount",
 }
+EDITORS: Final = {("schedule", "add"): "add_schedule", ("schedule", "edit"): "change_schedule"}
 DECISIONS: Final = {
     ("message", "hand_back"): "hand_back_job",
     ("message", "discard"): "discard_job",
@@ -27,6 +29,10 @@ DECISIONS: Final = {
     ("deadletter", "discard"): "discard_dead_letter",
     ("blockedexecution", "run_now"): "run_job_now",
     ("blockedexecution", "discard"): "discard_job",
+    ("schedule", "pause"): "pause_schedule",
+    ("schedule", "resume"): "pause_schedule",
+    ("schedule", "run"): "run_schedule",
+    ("schedule", "delete"): "delete_schedule",
     ("subscription", "unbind"): "unbind_subscription",
     ("streamlog", "pause"): "pause_group",
     ("streamlog", "resume"): "pause_group",

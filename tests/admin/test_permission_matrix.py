@@ -23,8 +23,8 @@ from django.db import connection, transaction
 from django.test import Client
 from django.urls import get_resolver, path
 
-from django_pgbus.models import BlockedExecution, Message
-from tests.admin.permissions import DECISIONS, VIEWS
+from django_pgbus.models import BlockedExecution, Message, Schedule
+from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 from tests.admin.rows import now
 from tools.scale import pages
 from tools.scale.pages import MONITORS, OURS, Examples, NoExample
@@ -68,6 +68,7 @@ class Kind(StrEnum):
     HISTORY = "history"
     NOBODYS = "nobody's"
     DECISION = "decision"
+    EDITOR = "editor"  # a form that adds or edits
     HEALTH = "health"
     METRICS = "metrics"
 
@@ -104,7 +105,7 @@ def expected(page: Page, who: Who, method: str) -> int:
             return 403
         case Kind.FORM:
             return 200 if sees and method != "post" else 403  # nothing is edited here
-        case Kind.DECISION:
+        case Kind.DECISION | Kind.EDITOR:
             if who is not Who.SUPERUSER:
                 return 403
             return 200 if method in {*READING, "post"} else 405  # a POST without confirmation is asked about
@@ -128,15 +129,20 @@ KINDS: Final = {
     "change": Kind.FORM,
     "entry": Kind.DETAIL,
     "history": Kind.HISTORY,
-    "add": Kind.NOBODYS,
-    "delete": Kind.NOBODYS,
+    "upcoming": Kind.LIST,
+    "edit": Kind.EDITOR,
     "moved": Kind.MOVED,
     **{decision: Kind.DECISION for _, decision in DECISIONS},
+    "add": Kind.NOBODYS,
+    "delete": Kind.NOBODYS,
 }
 SPECIAL: Final = {
     "pgbus_message_changelist": Kind.JOBS,
     "pgbus_streamlog_change": Kind.DETAIL,  # ours, where others are forms of Django's
     "pgbus_queuestate_change": Kind.LEADING,
+    "pgbus_schedule_change": Kind.DETAIL,
+    "pgbus_schedule_add": Kind.EDITOR,
+    "pgbus_schedule_delete": Kind.DECISION,
 }
 OF_MONITORS: Final = {
     "api/metrics": Kind.METRICS,
@@ -173,7 +179,7 @@ def _page(route: str, pattern: Any, address: str) -> Page:
         address=address,
         kind=SPECIAL.get(name, KINDS[view]),
         view=OTHER_PERMISSION.get((model, view), VIEWS[model]),
-        decides=DECISIONS.get((model, view), "discard_job"),
+        decides=(DECISIONS | EDITORS).get((model, view), "discard_job"),
     )
 
 
@@ -358,7 +364,9 @@ def decisions(every: list[Page]) -> list[Page]:
     found = [page for page in every if page.kind is Kind.DECISION]
     assert len(found) == len(DECISIONS)
     running = Message.objects.filter(leased_until__isnull=False).earliest("pk").pk
+    paused = Schedule.objects.filter(paused_at__isnull=False).earliest("pk").pk
     to = {
+        "pgbus_schedule_resume": lambda address: re.sub(r"/\d+/", f"/{paused}/", address),
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",
     }

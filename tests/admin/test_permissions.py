@@ -34,6 +34,7 @@ from django_pgbus.models import (
     QueueState,
     RangeLease,
     RunCount,
+    Schedule,
     Semaphore,
     Slot,
     StreamLog,
@@ -42,7 +43,7 @@ from django_pgbus.models import (
     Worker,
 )
 from tests.admin.conftest import Login, Places
-from tests.admin.permissions import DECISIONS, VIEWS
+from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 
 pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.usefixtures("unlogged_refusals")]
 
@@ -67,12 +68,14 @@ TABLES = [
     Level,
     Worker,
     RunCount,
+    Schedule,
 ]
 METHODS = ["get", "head", "options", "post", "put", "patch", "delete"]
 NOBODY = "nobody"  # reads, writes, adds or deletes here, whoever it is
 
 LOCKS = ("semaphore", "changelist")  # seen with either of two permissions
-ALL = sorted({*VIEWS.values(), *DECISIONS.values(), "view_uniquenesskey", "view_slot", "view_processedevent"})
+CHANGES = DECISIONS | EDITORS
+ALL = sorted({*VIEWS.values(), *CHANGES.values(), "view_uniquenesskey", "view_slot", "view_processedevent"})
 
 
 def urls() -> list[tuple[str, str]]:
@@ -86,7 +89,7 @@ def urls() -> list[tuple[str, str]]:
 
 
 def address(model: str, view: str, places: Places) -> str:
-    if view in {"changelist", "add"}:
+    if view in {"changelist", "add", "upcoming"}:
         return reverse(f"admin:pgbus_{model}_{view}")
     if model == "semaphore":
         held = places.lock if view == "discard_lock" else places.semaphore
@@ -107,17 +110,18 @@ def address(model: str, view: str, places: Places) -> str:
         "blockedexecution": places.parked.pk,
         "batch": places.batch.pk,
         "streamlog": places.stream.pk,
+        "schedule": places.schedule.pk,
         "queuestate": "default",
     }
     return reverse(f"admin:pgbus_{model}_{view}", args=[keys[model]])
 
 
 def needed(model: str, view: str) -> set[str]:
-    if view in {"add", "delete"}:
+    if view in {"add", "delete"} and (model, view) not in CHANGES:
         return {NOBODY}
     if view == "discard_lock":
         return {"view_uniquenesskey", "discard_lock"}
-    return {VIEWS[model], *({DECISIONS[model, view]} if (model, view) in DECISIONS else ())}
+    return {VIEWS[model], *({CHANGES[model, view]} if (model, view) in CHANGES else ())}
 
 
 def too_little(model: str, view: str) -> list[frozenset[str]]:
@@ -136,7 +140,16 @@ def dump() -> str:
 def test_every_decision_has_a_url_of_its_own() -> None:
     assert set(DECISIONS) <= set(urls())
     pages = {page for _, page in urls()}
-    assert pages == {"changelist", "add", "change", "delete", "history", "entry", *(page for _, page in DECISIONS)}
+    assert pages == {
+        "changelist",
+        "add",
+        "change",
+        "delete",
+        "history",
+        "entry",
+        "upcoming",
+        *(page for _, page in CHANGES),
+    }
 
 
 @pytest.mark.extended
@@ -238,7 +251,7 @@ def test_decisions_are_offered_only_to_those_who_may(model: str, places: Places,
     client = login(VIEWS[model])
     path = reverse(f"admin:pgbus_{model}_changelist")
     pages = [path]
-    if model in {"message", "delayed", "archived", "deadletter", "blockedexecution", "batch", "streamlog"}:
+    if model in {"message", "delayed", "archived", "deadletter", "blockedexecution", "batch", "streamlog", "schedule"}:
         pages.append(address(model, "change", places))
     if model == "streamlog":
         pages.append(address(model, "entry", places))
@@ -249,6 +262,9 @@ def test_decisions_are_offered_only_to_those_who_may(model: str, places: Places,
         assert "/run_now/" not in text
         assert "/hand_back/" not in text
         assert "/pause/" not in text
+        assert "/run/" not in text
+        assert "/delete/" not in text
+        assert "/add/" not in text
         assert "/release/" not in text
         assert "/unbind/" not in text
         assert "/rewind/" not in text

@@ -24,6 +24,7 @@ from django.core.wsgi import get_wsgi_application
 from django.urls import include, path
 
 from django_pgbus import admin as ours
+from tests.admin.rows import TASK
 from tests.browser.checks import NARROW, faults, keep
 from tools.scale.pages import MONITORS, Page, every_page
 from tools.scale.seed import seed
@@ -72,9 +73,10 @@ urlpatterns = [path("office/", site.urls), path("pgbus/", include("django_pgbus.
 
 
 @pytest.fixture
-def each(admin_user: Any) -> Iterator[Page]:
+def each(admin_user: Any, settings: Any) -> Iterator[Page]:
     """One page of each pattern, over a database that has one of everything."""
     seed(ROWS)
+    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "SCHEDULABLE_TASKS": [TASK]}
     seen: set[str] = set()
     found = []
     for page in every_page():

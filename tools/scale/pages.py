@@ -32,8 +32,15 @@ from django_pgbus.models import (
 
 OURS: Final = "admin/pgbus/"
 CHOICES: Final = 2  # of a filter that are asked for
-# Nothing is added or deleted in our pages; an address without its end, and a queue, lead to another page.
-STATUS: Final = {"add": 403, "delete": 403, "moved": 302, "pgbus_queuestate_change": 302}
+# Only schedules are added or deleted in our pages; an address without its end, and a queue, lead to another page.
+STATUS: Final = {
+    "add": 403,
+    "delete": 403,
+    "moved": 302,
+    "pgbus_queuestate_change": 302,
+    "pgbus_schedule_add": 200,
+    "pgbus_schedule_delete": 200,
+}
 SEARCHES: Final = {"a path": "import", "nothing": "no such thing"}
 
 
@@ -132,6 +139,8 @@ class Examples:
             },
             "pgbus_subscription_unbind": {"": {"handler": subscription.handler, "pattern": subscription.pattern}},
             "pgbus_queuestate_changelist": {"": {}},
+            "pgbus_schedule_add": {"": {}},
+            "pgbus_schedule_upcoming": {"": {}, "second page": {"p": 2}},
             "pgbus_worker_changelist": {"": {}},
             "pgbus_message_changelist": {
                 "of all jobs, further down": {"below": self.middle},

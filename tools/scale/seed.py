@@ -267,6 +267,24 @@ OF_A_LOG: Final = (
     """,
 )
 
+# The first schedule is active and was created at run time. The others cover every state and source.
+SCHEDULES: Final = """
+    INSERT INTO pgbus_schedules (name, task, payload, cron, every, timezone, declared_by, paused_at, removed_at, error,
+                                 error_at, next_slot, due_at, last_slot, last_job_id, skips)
+    SELECT 'import-' || n, CASE WHEN n %% 7 = 4 THEN %(gone)s::text ELSE %(task)s::text END,
+           json_build_object('args', json_build_array(n), 'kwargs', json_build_object())::text,
+           CASE WHEN n %% 2 = 1 THEN (n %% 60) || ' 2 * * MON-FRI' END, CASE WHEN n %% 2 = 0 THEN n * interval '1 s' END,
+           'Europe/Berlin', CASE WHEN n %% 7 IN (5, 6) THEN '["version"]'::jsonb END,
+           CASE WHEN n %% 7 = 2 THEN now() END, CASE WHEN n %% 7 = 6 THEN now() END,
+           CASE WHEN n %% 7 = 4 THEN %(traceback)s::text ELSE '' END, CASE WHEN n %% 7 = 4 THEN now() END,
+           due, due, now() - interval '1 hour', (SELECT min(id) FROM pgbus_archive) + n,
+           jsonb_build_array(jsonb_build_object('first', now() - interval '3 hours', 'last', now() - interval '2 hours',
+                                                'count', 2, 'reason', 'missed'))
+    FROM generate_series(1, greatest(%(rows)s::int / 100, 7)) AS n,
+         LATERAL (SELECT now() + CASE WHEN n %% 7 = 3 THEN -1 ELSE 1 END * interval '1 hour') AS slot (due)
+    ORDER BY n
+"""
+
 
 def seed(rows: int) -> None:
     """Fill an empty schema of ours; two hundred rows are the least that has one of everything."""
@@ -291,6 +309,7 @@ def seed(rows: int) -> None:
     with transaction.atomic(), connection.cursor() as cursor:
         for statement in STATEMENTS:
             cursor.execute(statement, params)
+        cursor.execute(SCHEDULES, params)
         _streams(rows, params, cursor)
         _subscriptions()
     analyze()

@@ -1,0 +1,190 @@
+"""The form that adds or edits a run-time schedule."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final
+
+from django import forms
+from django.conf import settings
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
+from django_pgbus.schedules import definition, jobs, store
+from django_pgbus.schedules.definition import Target
+from django_pgbus.schedules.models import Schedule
+from django_pgbus.schedules.timing import MAX_CRON_CHARS, Timing, parse_timing
+from django_pgbus.tasks import payload
+from django_pgbus.tasks.compat import AnyTask, InvalidTask
+from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.masking import MASK, masked
+
+MISSED_CHOICES: Final = {"latest": _("Run the latest one"), "skip": _("Skip them"), "all": _("Run all of them")}
+OVERLAP_CHOICES: Final = {"allow": _("Allow"), "skip": _("Skip while the previous job is unfinished")}
+
+
+def why_not_editable(schedule: Schedule) -> str:
+    """Return why the admin cannot edit this schedule, or an empty string if it can."""
+    if schedule.declared_by is not None:
+        return gettext("This schedule is declared in code. Change it there, or pause it.")
+    if schedule.task not in get_settings().SCHEDULABLE_TASKS:
+        return gettext("This schedule cannot be edited here, because its task is not listed in SCHEDULABLE_TASKS.")
+    if task_at(schedule.task) is None:
+        return gettext("This server cannot import the task.")
+    return ""
+
+
+class ScheduleForm(forms.Form):
+    """
+    Validates a schedule without writing it.
+
+    An edit cannot change the task: another task could reveal a stored argument that this one declares sensitive.
+    """
+
+    required_css_class = "required"
+
+    name = forms.CharField(label=_("Name"), max_length=definition.MAX_NAME_CHARS)
+    task = forms.ChoiceField(label=_("Task"))
+    cron = forms.CharField(
+        label=_("Cron expression"),
+        required=False,
+        empty_value=None,
+        max_length=MAX_CRON_CHARS,
+        help_text=_(
+            "Minute, hour, day of the month, month and weekday. For example, 30 2 * * * is every day at 02:30."
+        ),
+    )
+    every = forms.DurationField(
+        label=_("Interval"),
+        required=False,
+        help_text=_("Instead of a cron expression. Enter seconds, or a duration such as 01:30:00."),
+    )
+    timezone = forms.CharField(
+        label=_("Time zone"),
+        required=False,
+        empty_value=None,
+        max_length=100,
+        help_text=_("The time zone of the cron expression, such as Europe/Berlin."),
+    )
+    args = forms.CharField(
+        label=_("Positional arguments"),
+        required=False,
+        widget=forms.Textarea({"rows": 2}),
+        help_text=_("A JSON array."),
+    )
+    kwargs = forms.CharField(
+        label=_("Keyword arguments"), required=False, widget=forms.Textarea({"rows": 2}), help_text=_("A JSON object.")
+    )
+    missed = forms.ChoiceField(
+        label=_("Missed slots"),
+        choices=list(MISSED_CHOICES.items()),
+        help_text=_("What happens to slots that pass while no worker is running."),
+    )
+    max_missed = forms.IntegerField(
+        label=_("Maximum number of missed slots"),
+        min_value=1,
+        max_value=definition.MAX_MISSED_LIMIT,
+        initial=definition.DEFAULT_MAX_MISSED,
+        help_text=_("Applies only if all missed slots run."),
+    )
+    overlap = forms.ChoiceField(label=_("Overlap"), choices=list(OVERLAP_CHOICES.items()))
+
+    def __init__(self, data: Any = None, *, schedule: Schedule | None = None) -> None:
+        super().__init__(data, initial={"timezone": settings.TIME_ZONE})
+        self.schedule = schedule
+        self.timing: Timing | None = None  # Set if the timing is valid, even if other fields are not.
+        self.has_secrets = False
+        self._stored: dict[str, Any] = {"args": [], "kwargs": {}}
+        self._shown: dict[str, Any] = {"args": [], "kwargs": {}}
+        paths = get_settings().SCHEDULABLE_TASKS if schedule is None else [schedule.task]
+        self.fields["task"].choices = [(path, path) for path in paths]  # type: ignore[attr-defined]
+        if schedule is not None:
+            self._load(schedule)
+
+    def _load(self, schedule: Schedule) -> None:
+        self.fields["name"].disabled = self.fields["task"].disabled = True
+        self.initial = {name: getattr(schedule, name) for name in self.fields if name not in self._stored}
+        try:
+            args, kwargs = payload.decode(schedule.payload)
+        except InvalidPayload:  # The row was edited by hand. The user enters new arguments.
+            return
+        task = task_at(schedule.task)
+        assert task is not None  # why_not_editable() has checked it.
+        shown_args, shown_kwargs = masked(task, args, kwargs)
+        self._stored, self._shown = {"args": args, "kwargs": kwargs}, {"args": shown_args, "kwargs": shown_kwargs}
+        self.has_secrets = self._stored != self._shown
+        for name, value in self._shown.items():
+            # Half of a surrogate pair cannot be sent as UTF-8. Its backslash escape is valid JSON.
+            self.initial[name] = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace").decode()
+
+    def clean_args(self) -> list[Any]:
+        """Return the positional arguments, with masks replaced by the stored values."""
+        args = self._parse("args", list, gettext("Enter a JSON array."))
+        shown = dict(enumerate(self._shown["args"]))
+        return [self._unmask("args", index, value, shown) for index, value in enumerate(args)]
+
+    def clean_kwargs(self) -> dict[str, Any]:
+        """Return the keyword arguments, with masks replaced by the stored values."""
+        kwargs = self._parse("kwargs", dict, gettext("Enter a JSON object."))
+        return {name: self._unmask("kwargs", name, value, self._shown["kwargs"]) for name, value in kwargs.items()}
+
+    def _parse(self, field: str, kind: type, message: str) -> Any:
+        text = self.cleaned_data[field]
+        try:
+            value = json.loads(text) if text else kind()
+        except (ValueError, RecursionError):
+            raise forms.ValidationError(message) from None
+        if not isinstance(value, kind):
+            raise forms.ValidationError(message)
+        return value
+
+    def _unmask(self, field: str, key: int | str, value: Any, shown: dict[Any, Any]) -> Any:
+        if value != MASK:
+            return value
+        if shown.get(key) != MASK:
+            raise forms.ValidationError(gettext("A masked value must stay in its place. To move it, enter it again."))
+        return self._stored[field][key]
+
+    def clean(self) -> dict[str, Any]:
+        """Check the fields as schedule() will, so that a preview reports the same errors as saving."""
+        data = self.cleaned_data
+        for needed, check in (
+            ({"name"}, lambda: definition.check_name(data["name"])),
+            ({"cron", "every", "timezone"}, self._check_timing),
+            ({"task", "args", "kwargs"}, self._check_call),
+        ):
+            try:
+                if needed <= data.keys():
+                    check()  # type: ignore[no-untyped-call]
+            except (InvalidSchedule, InvalidPayload, InvalidTask) as error:
+                self.add_refusal(error)
+        return data
+
+    def add_refusal(self, error: Exception) -> None:
+        """Show an error from schedule() at the field that caused it."""
+        field = "task"
+        if isinstance(error, InvalidSchedule):
+            field = error.field
+        elif isinstance(error, InvalidPayload):
+            field = "kwargs" if error.path.startswith("kwargs") else "args"
+        self.add_error(field if field in self.fields else None, str(error))
+
+    def load_task(self) -> AnyTask:
+        """Return the task. An edit keeps the queue, priority and backend that were set with using()."""
+        target = store.definition_of(self.schedule).target if self.schedule else Target(path=self.cleaned_data["task"])
+        if task_at(target.path) is None:
+            raise InvalidSchedule(gettext("This server cannot import the task."), field="task")
+        return target.load()
+
+    def _check_timing(self) -> None:
+        data = self.cleaned_data
+        if (data["cron"] is None) == (data["every"] is None):
+            raise InvalidSchedule(gettext("Enter either a cron expression or an interval."), field="cron")
+        self.timing = parse_timing(data["cron"], data["every"], data["timezone"])
+
+    def _check_call(self) -> None:
+        task = self.load_task()
+        jobs.backend_of(task)
+        definition.encode_arguments(task, self.cleaned_data["args"], self.cleaned_data["kwargs"])

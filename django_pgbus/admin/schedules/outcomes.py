@@ -1,0 +1,75 @@
+"""What became of a schedule's last slot, and why slots were skipped."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from django.http import HttpRequest
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.admin import contents, words
+from django_pgbus.admin.base import PgbusAdmin
+from django_pgbus.admin.work import TABLES
+from django_pgbus.schedules.models import Schedule
+from django_pgbus.schedules.skips import Skip, read_skips
+from django_pgbus.tasks import stats
+
+SKIP_REASONS: Final = {
+    "missed": _("No worker enqueued it in time."),
+    "overlap": _("The previous job was unfinished."),
+    "not_unique": _("Another job held the uniqueness key."),
+    "concurrency_limit": _("The concurrency limit was reached."),
+}
+# The label of each state of a job, and the CSS class that colours it.
+JOB_STATES: Final = {
+    "ready": (_("ready"), "running"),
+    "running": (_("running"), "running"),
+    "delayed": (_("delayed"), "waiting"),
+    "parked": (_("parked"), "waiting"),
+    "succeeded": (_("succeeded"), "ready"),
+    "skipped": (_("skipped"), "stopped"),
+    "discarded": (_("discarded"), "stopped"),
+    "dead": (_("dead letter"), "lost"),
+}
+
+
+class JobLinks:
+    """The states of some jobs, read in one query, and links to them."""
+
+    def __init__(self, admin: PgbusAdmin, request: HttpRequest, ids: Iterable[int | None]) -> None:
+        self._admin, self._request = admin, request
+        self._states = {job.id: job.state for job in stats.jobs([id for id in ids if isinstance(id, int)])}
+
+    def shown(self, id: int | None) -> SafeString | str:
+        """Return a job's state and id. The id is a link if the user may see the job."""
+        if not isinstance(id, int):
+            return words.NOTHING
+        name = gettext("Job %(id)s") % {"id": id}
+        if (state := self._states.get(id)) is None:
+            return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
+        if url := self._admin.link(self._request, TABLES[state], "change", id):
+            name = format_html('<a href="{}">{}</a>', url, name)
+        label, kind = JOB_STATES[state]
+        return format_html(
+            '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', kind, label, name
+        )
+
+
+def skip_reason(skip: Skip) -> str:
+    """Return why slots were skipped. A reason from a newer release is shown as it is stored."""
+    return str(SKIP_REASONS.get(str(skip.reason), skip.reason))
+
+
+def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
+    """Return the schedule's error, or why its last slot was skipped, or its last job."""
+    template = '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet pgbus-error">{}</span>'
+    if schedule.error:
+        return format_html(template, "lost", gettext("error"), contents.last_line("", schedule.error))
+    skips = read_skips(schedule.skips)
+    if skips and skips[0].after_job_id == schedule.last_job_id:
+        return format_html(template, "waiting", gettext("skipped"), skip_reason(skips[0]))
+    return jobs.shown(schedule.last_job_id)

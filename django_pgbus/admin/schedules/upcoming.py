@@ -1,0 +1,81 @@
+"""What runs in the next 24 hours. Each schedule has one row, so that a frequent schedule does not hide the others."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from itertools import takewhile
+from typing import Any, Final
+
+from django.http import HttpRequest
+from django.utils.timezone import get_default_timezone, is_aware
+from django.utils.translation import gettext
+
+from django_pgbus.admin import words
+from django_pgbus.admin.base import PgbusAdmin
+from django_pgbus.admin.bounds import BoundedPaginator
+from django_pgbus.admin.schedules.states import ENABLED, shown_state
+from django_pgbus.admin.schedules.timing_words import shown_timing
+from django_pgbus.schedules import store
+from django_pgbus.schedules.models import Schedule
+from django_pgbus.schedules.timing import Timing
+
+WINDOW: Final = timedelta(hours=24)
+PREVIEWED_SLOTS: Final = 5
+MAX_COUNTED: Final = 100  # slots of one cron expression, which can only be counted by iterating
+
+
+def timing_of(schedule: Schedule) -> Timing:
+    """Return a row's timing without loading its arguments."""
+    return Timing(cron=schedule.cron, every=schedule.every, timezone=schedule.timezone)
+
+
+def next_slots(timing: Timing, now: datetime, limit: int = PREVIEWED_SLOTS) -> list[datetime]:
+    """Return the next slots, or none if the timing is invalid."""
+    try:
+        return timing.upcoming(now, limit)
+    except Exception:  # The row was edited by hand, or this host lacks its time zone.
+        return []
+
+
+def shown_slots(timing: Timing) -> list[dict[str, str]]:
+    """Return the next five slots in the current time zone, and in the schedule's if its offset differs."""
+    now, rows = store.database_now(), []
+    for slot in next_slots(timing, now):
+        row = {"time": words.moment(slot), "wait": words.age((slot - now).total_seconds())}
+        if timing.cron is not None:
+            local = words.moment(slot.astimezone(timing.zone).replace(tzinfo=None))
+            row["local"] = "" if local == row["time"] else f"{local} {timing.timezone}"
+        rows.append(row)
+    return rows
+
+
+def upcoming_context(admin: PgbusAdmin, request: HttpRequest) -> dict[str, Any]:
+    """Return one page of the schedules that are due within 24 hours, the earliest first."""
+    now = store.database_now()
+    due = admin.get_queryset(request).filter(ENABLED, next_slot__lte=now + WINDOW).defer(*admin.heavy)
+    page = BoundedPaginator(due.order_by("next_slot", "pk"), admin.list_per_page).get_page(request.GET.get("p"))
+    rows = [
+        {
+            "name": words.showable(schedule.name),
+            "url": admin.url("change", schedule.pk),
+            "time": words.moment(schedule.next_slot),
+            "timing": shown_timing(timing_of(schedule)),
+            "runs": _count_runs(schedule, now),
+            "state": shown_state(schedule.state),
+        }
+        for schedule in page
+    ]
+    title = gettext("Next 24 hours")
+    return {"title": title, "crumb": title, "rows": rows, "page": page}
+
+
+def _count_runs(schedule: Schedule, now: datetime) -> str:
+    timing, end = timing_of(schedule), now + WINDOW
+    due = schedule.next_slot
+    overdue = int((due if is_aware(due) else due.replace(tzinfo=get_default_timezone())) <= now)
+    slots = list(takewhile(lambda slot: slot <= end, next_slots(timing, now, MAX_COUNTED + 1)))
+    if len(slots) <= MAX_COUNTED:
+        return words.number(overdue + len(slots))
+    if timing.every is not None:
+        return words.number(overdue + (end - slots[0]) // timing.every + 1)
+    return f"{words.number(MAX_COUNTED)}+"
