@@ -47,6 +47,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         "state": shown_state(schedule.state),
         "explanation": _explanation(schedule),
         "buttons": _buttons(admin, request, schedule),
+        "history_url": admin.url("history", schedule.pk),
         "facts": [(label, value) for label, value in facts if value is not None],
         "task": shown_path(schedule.task),
         "is_task_missing": task is None,
@@ -89,4 +90,4 @@ def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dic
     ]
     if has_permission(request, "change") and not why_not_editable(schedule):
         buttons.insert(0, {"label": gettext("Edit"), "url": admin.url("edit", schedule.pk)})
-    return [*buttons, {"label": gettext("History"), "url": admin.url("history", schedule.pk)}]
+    return buttons

@@ -157,7 +157,7 @@ class ScheduleForm(forms.Form):
         ):
             try:
                 if needed <= data.keys():
-                    check()  # type: ignore[no-untyped-call]
+                    check()
             except (InvalidSchedule, InvalidPayload, InvalidTask) as error:
                 self.add_refusal(error)
         return data

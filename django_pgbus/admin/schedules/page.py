@@ -71,7 +71,8 @@ class ScheduleAdmin(PgbusAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         """Return the schedules, each with its `state`."""
-        return super().get_queryset(request).annotate(state=STATE)
+        schedules: QuerySet[Any] = super().get_queryset(request).annotate(state=STATE)
+        return schedules
 
     # --- views --------------------------------------------------------------------------------------------
 
