@@ -15,7 +15,7 @@ System checks: what can be known to be wrong before anything runs.
     E012  LISTEN_DATABASE is another database    I001  Channels' `runworker` is hidden
     E013  PostgreSQL is too old                  W012  a recurring task uses another backend
     E014  a limit that parks some and refuses others  W013  workers cannot import a recurring task
-    E015  a module of handlers or streams that cannot be imported
+    E015  a module of handlers or streams that cannot be imported  W014  SCHEDULABLE_TASKS lists an unknown task
 """
 
 from __future__ import annotations
@@ -117,12 +117,13 @@ def _handlers() -> Iterator[CheckMessage]:
 
 def _declared_tasks() -> Iterator[CheckMessage]:
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
-        from django_pgbus.schedules.checks import check_recurring
+        from django_pgbus.schedules.checks import check_recurring, check_schedulable_tasks
         from django_pgbus.tasks.checks import check_limits, check_transactional
 
         yield from check_transactional()
         yield from check_limits()
         yield from check_recurring()
+        yield from check_schedulable_tasks()
 
 
 def _channels() -> Iterator[CheckMessage]:

@@ -51,6 +51,12 @@ def test_a_recurring_task_that_is_not_at_its_path(monkeypatch):
     assert warnings() == ["pgbus.W013"]
 
 
+def test_schedulable_tasks_that_are_not_tasks(settings):
+    paths = [noop.module_path, "tests.jobs.gone", "tests.jobs.calls", "tests.admin.exits.on_import"]
+    settings.PGBUS = {"SCHEDULABLE_TASKS": paths}
+    assert warnings() == ["pgbus.W014"] * 3
+
+
 def test_the_checks_do_not_discover_schedules(monkeypatch):
     monkeypatch.setattr(registry, "autodiscover", lambda **kwargs: pytest.fail("The checks imported tasks modules."))
     assert warnings() == []

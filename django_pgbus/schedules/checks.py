@@ -12,10 +12,11 @@ from typing import Final
 
 from django.core.checks import CheckMessage, Warning
 
+from django_pgbus.conf import get_settings
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
-from django_pgbus.tasks.lookup import checked_path
+from django_pgbus.tasks.lookup import checked_path, find_task
 
 # Settings for tests and development use these on purpose. By name, because Django and its backport each have their own.
 DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
@@ -37,6 +38,19 @@ def check_recurring() -> Iterator[CheckMessage]:
                 f"The schedule {name!r} cannot fire: its task needs PgbusBackend, but uses {backend}.",
                 hint="Set the task's backend to an alias in TASKS that uses django_pgbus.PgbusBackend.",
                 id="pgbus.W012",
+            )
+
+
+def check_schedulable_tasks() -> Iterator[CheckMessage]:
+    """Yield a warning for each entry of SCHEDULABLE_TASKS that is not a task. This imports the listed modules."""
+    for path in get_settings().SCHEDULABLE_TASKS:
+        try:
+            find_task(path)
+        except (Exception, SystemExit) as error:  # Importing runs the project's code.
+            yield Warning(
+                f"PGBUS['SCHEDULABLE_TASKS'] lists {path!r}, which cannot be imported as a task: {error}",
+                hint="Use the dotted path of a function that is decorated with @task, or remove the entry.",
+                id="pgbus.W014",
             )
 
 
