@@ -11,6 +11,7 @@ import pytest
 from django_pgbus import pause_schedule, schedule
 from tests.processes.harness import count, execute, sessions, until, value
 from tests.processes.slots import report_slot
+from tests.sessions import POOLED
 from tests.sessions import sessions as other_sessions
 from tests.settings import WORKER_APPS
 
@@ -70,13 +71,15 @@ def test_burst_fires_what_is_due_once_and_exits(runworker):
 
 
 def test_scheduler_connects_only_after_the_first_schedule_is_created(runworker):
-    worker = runworker(settings={"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.unimportable"]})
+    apps = [*WORKER_APPS, "tests.processes.unimportable"]
+    worker = runworker(settings={"INSTALLED_APPS": apps})
     worker.ready()
-    assert sessions("pgbus%heart%") == 1
-    assert sessions("pgbus%scheduler%") == 0
+    if not POOLED:  # A pooler shares the server's sessions between its clients.
+        assert (sessions("pgbus%heart%"), sessions("pgbus%scheduler%")) == (1, 0)
     schedule("new", report_slot, every=1, args=["new"])
     until(lambda: slots("new"))
-    assert sessions("pgbus%scheduler%") == 1
+    if not POOLED:
+        assert sessions("pgbus%scheduler%") == 1
     assert worker.stop() == 0
     assert "tests.processes.unimportable.tasks" in worker.log
     assert "tests.processes.unimportable.schedules" in worker.log
