@@ -33,9 +33,10 @@ from django_pgbus.schedules.skips import Reason, Skip, encode_skips, merge_skips
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.bulk import Outcome
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
 from django_pgbus.tasks.failures import Scrub, describe
 from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.listeners import only_django_listens
 from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction
@@ -181,6 +182,9 @@ class _Batch:
         try:
             with transaction.atomic(using=database()):
                 outcomes = iter(jobs.enqueue_slots(task, slots))
+                if not only_django_listens(task_enqueued):
+                    # If a receiver violated a deferred constraint, the commit of the whole batch would fail.
+                    connections[database()].check_constraints()
         except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
             if is_connection_loss(error) and not connections[database()].is_usable():  # It may be another database.
                 raise

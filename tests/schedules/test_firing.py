@@ -6,6 +6,7 @@ import logging
 from datetime import timedelta
 
 import pytest
+from django.contrib.auth.models import Permission
 from django.db import OperationalError
 from django.test import override_settings
 
@@ -232,6 +233,20 @@ class TestBrokenSchedule:
             task_enqueued.disconnect(receiver)
         assert queued_slots() == [at(1)]
         assert "OperationalError" in row().error
+
+    def test_receiver_that_violates_a_deferred_constraint_stops_no_other_schedule(self):
+        def receiver(task_result, **kwargs):
+            if task_result.args == ["one"]:
+                Permission.objects.create(codename="orphan", content_type_id=-1)
+
+        for name in ("one", "good"):
+            schedule(name, plain, cron=HOURLY, args=[name])
+        task_enqueued.connect(receiver)
+        try:
+            assert [job.args for job in fire(at(1)).results] == [["good"]]
+        finally:
+            task_enqueued.disconnect(receiver)
+        assert "IntegrityError" in row().error
 
     def test_worker_that_has_the_task_fires_what_another_could_not_import(self, monkeypatch):
         schedule("one", other, cron=HOURLY)
