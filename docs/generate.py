@@ -37,6 +37,7 @@ ACCEPTS = {
     "share": "number",
     "text": "text",
     "flag": "True or False",
+    "paths": "list of dotted paths",
 }
 
 

@@ -60,7 +60,7 @@ def _claim_taken_over(*, delivery: Any, age: float, **kwargs: Any) -> None:
 
 @line(signals.handlers_not_loaded)
 def _handlers_not_loaded(*, app: str, module: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("%s.%s cannot be imported; what it declares stays as it is.", app, module, exc_info=exception)
+    logger.error("Could not import %s.%s; this process ignores what it declares.", app, module, exc_info=exception)
 
 
 @line(signals.subscriptions_declared)
