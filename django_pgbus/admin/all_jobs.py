@@ -35,6 +35,8 @@ from django_pgbus.admin.shown import shown_path
 from django_pgbus.admin.work import WorkAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.observability import key_names
@@ -43,8 +45,6 @@ from django_pgbus.queues.stats import LIMIT, pauses
 from django_pgbus.tasks import secret_keys, stats
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.stats import AtKey, Job, Look
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Text
 
 MODELS: Final[dict[str, type[Model]]] = {
     stats.LINE: Message,
@@ -211,7 +211,7 @@ class AllJobsAdmin(WorkAdmin):
     def _rows(self, request: HttpRequest, found: Found) -> Iterator[dict[str, Any]]:
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
         jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
-        now = waiting.situation()
+        now = job_status.situation()
         paths = {(job.task, job_words.of_event(job)) for job in jobs}
         codes = {(path, of_event): job_words.code_at(path, of_event=of_event) for path, of_event in paths}
         for job in jobs:

@@ -15,8 +15,8 @@ from django_pgbus.admin.contents import MOST_CHARACTERS
 from django_pgbus.admin.shown import shown_path
 from django_pgbus.admin.work import MOST_OF_A_DESCRIPTION
 from django_pgbus.batches.stats import BatchStats, Member, Places
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Kind, Situation, Standing, Text
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Kind, Situation, Standing, Text
 
 MOST_CALLBACKS: Final = 20  # of what a hand in psql may have written
 FAR: Final = 10**9  # seconds
@@ -46,10 +46,10 @@ def member_standing(member: Member, situation: Situation) -> Standing:
     row: Any = member
     match member.place:
         case "delayed":
-            return waiting.later(row, situation)
+            return job_status.later(row, situation)
         case "parked":
-            return waiting.parked(row, situation)
-    return waiting.in_line(row, situation)
+            return job_status.parked(row, situation)
+    return job_status.in_line(row, situation)
 
 
 def missing(found: BatchStats, places: Places) -> str:

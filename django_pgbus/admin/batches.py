@@ -25,10 +25,10 @@ from django_pgbus.admin.work import MOST_OF_A_DESCRIPTION
 from django_pgbus.batches import stats
 from django_pgbus.batches.stats import MOST_MEMBERS, BatchStats, Places
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.diagnostics import job_status
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.worker import waiting
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "parked": BlockedExecution}
 
@@ -150,7 +150,7 @@ class BatchAdmin(PgbusAdmin):
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
             self.furnish([obj])
-            obj.situation = waiting.situation()
+            obj.situation = job_status.situation()
         return obj
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:

@@ -23,13 +23,13 @@ from django_pgbus.admin.lists import QueueFilter, field_filter
 from django_pgbus.admin.shown import end
 from django_pgbus.admin.work import BatchFilter, WorkAdmin
 from django_pgbus.conf import database
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Standing
 from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Standing
 
 MOST_NAMED: Final = 10  # that could not be redriven
 MOST_OF_A_KEY: Final = 200
@@ -197,7 +197,7 @@ class DeadLetterAdmin(WorkAdmin):
 
     def standing(self, row: Any) -> Standing:
         """Return why it gave up."""
-        return waiting.ended("dead", _reason(row))
+        return job_status.ended("dead", _reason(row))
 
     @admin.display(description=_("why"))
     def why(self, obj: Any) -> SafeString:

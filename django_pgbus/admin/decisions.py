@@ -29,10 +29,10 @@ from django_pgbus.admin.base import PgbusAdmin, within_bounds
 from django_pgbus.admin.given import parsed_moment
 from django_pgbus.admin.progress import Progress, counted, log_together
 from django_pgbus.conf import database
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import LIMIT
-from django_pgbus.worker.waiting import Text
 
 BATCH: Final = 1_000
 LISTED: Final = 20

@@ -27,12 +27,12 @@ from django_pgbus.admin.stream_decisions import (
     log_about,
 )
 from django_pgbus.conf import database
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues.stats import LIMIT, Count
 from django_pgbus.streams import exceptions, stats
 from django_pgbus.streams.states import FailedEntry, StreamState
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.worker.waiting import Text
 
 NAMED: Final = 10  # positions in one line of the log
 MOST_CHOSEN: Final = 1_000

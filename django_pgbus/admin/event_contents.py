@@ -15,13 +15,13 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin import words
 from django_pgbus.admin.contents import MOST_CHARACTERS, Attempt, attempts_without, pretty
 from django_pgbus.conf import get_settings
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import running
 from django_pgbus.events.event import CAUSE, CORRELATION
 from django_pgbus.events.handlers import Handler
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.sensitive import masked, secrets_in
-from django_pgbus.worker.waiting import Text
 
 # Ours, and what leads from one event to the next: nothing of the payload stands there.
 TRACES: Final = frozenset({CORRELATION, CAUSE})

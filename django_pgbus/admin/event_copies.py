@@ -23,13 +23,13 @@ from django_pgbus.admin import event_contents, job_words, words
 from django_pgbus.admin.base import PgbusAdmin
 from django_pgbus.admin.decisions import DecidingAdmin
 from django_pgbus.admin.shown import shown_path, shown_topic
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation, Standing
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.stats import MOST_COPIES, Copy
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation, Standing
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
 # What stands in place of a field of a task; what a handler returns is not kept.
@@ -45,7 +45,7 @@ def standing(copy: Copy, situation: Situation) -> Standing:
     """Return how a copy of an event stands, wherever it is."""
     if copy.place in {"dead", "done"}:
         return job_words.ended(copy.state, copy.note if copy.place == "done" else copy.reason, copy.attempts)
-    return waiting.standing(copy, situation)
+    return job_status.standing(copy, situation)
 
 
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:

@@ -23,6 +23,8 @@ from django_pgbus.admin.given import parsed_text
 from django_pgbus.admin.key_pages import KeyDecidingAdmin
 from django_pgbus.admin.shown import shown_path
 from django_pgbus.admin.unbind import UNBIND
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
@@ -32,8 +34,6 @@ from django_pgbus.idempotency.stats import ClaimStats, Skipped
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.worker import stats as worker_stats
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation
 
 MOST: Final = 15  # rows of each table; the lists of jobs hold all copies
 MOST_OF_A_SEARCH: Final = 300
@@ -52,7 +52,7 @@ class EventsAdmin(KeyDecidingAdmin):
         if not self.has_view_permission(request):
             raise PermissionDenied
         search = parsed_text(request.GET, "q", MOST_OF_A_SEARCH)
-        now = waiting.situation()
+        now = job_status.situation()
         event = parsed_event(search)
         found = self._all(request, search, now) if event is None else self._one(request, event, now)
         context = {

@@ -21,9 +21,9 @@ from django_pgbus.admin.base import PgbusAdmin, within_bounds
 from django_pgbus.admin.charts import Series
 from django_pgbus.admin.given import parsed_text
 from django_pgbus.admin.shown import shown_path
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Point, Runs, Window
-from django_pgbus.worker.waiting import Text
 
 MOST_TASKS: Final = 50
 MOST_QUEUES: Final = 50

@@ -12,9 +12,9 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin import words
 from django_pgbus.admin.bounds import TookTooLongError, bounded
 from django_pgbus.concurrency.models import BlockedExecution
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import stats
-from django_pgbus.worker.waiting import Text
 
 QUICK: Final = 2_000  # milliseconds; numbers that take longer are left out
 ALL: Final = "all"

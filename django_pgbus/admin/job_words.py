@@ -10,14 +10,14 @@ from django.utils.translation import gettext
 from django_pgbus.admin import contents, event_contents, words
 from django_pgbus.admin.shown import end
 from django_pgbus.conf import get_settings
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Kind, Situation, Standing
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.tasks import stats
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.stats import Job
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Kind, Situation, Standing
 
 MOST_OF_A_KEY: Final = 60
 
@@ -26,19 +26,19 @@ def standing(job: Job, now: Situation, *, has_code: bool) -> Standing:
     """Return how a job stands."""
     if job.place in {stats.DEAD, stats.DONE}:
         return ended(job.state, job.reason, job.attempts)
-    return waiting.with_code(waiting.standing(job, now), has_code=has_code)
+    return job_status.with_code(job_status.standing(job, now), has_code=has_code)
 
 
 def ended(state: str, reason: str, attempts: int) -> Standing:
     """Return how a job stands that has ended: for which reason it died, or with what was noted when it ended."""
     match state:
         case "dead":
-            return waiting.ended(state, end(reason, attempts))
+            return job_status.ended(state, end(reason, attempts))
         case Archived.Outcome.SKIPPED:
-            return waiting.ended(state, event_contents.why_skipped(reason))
+            return job_status.ended(state, event_contents.why_skipped(reason))
         case Archived.Outcome.DISCARDED:
-            return waiting.ended(state, words.showable(reason))
-    return waiting.ended(state)
+            return job_status.ended(state, words.showable(reason))
+    return job_status.ended(state)
 
 
 def why(job: Job, stands: Standing, code: Any) -> str:
@@ -50,7 +50,7 @@ def why(job: Job, stands: Standing, code: Any) -> str:
         return gettext("Waits until %(time)s.") % {"time": words.clock(job.due_at)}
     if job.place == stats.PARKED and stands.kind is Kind.WAITING and job.due_at is None:
         return gettext("Parked behind the key") if job.waits_for == "key" else gettext("Parked for a slot of the key")
-    if stands.reason is waiting.NO_CODE:  # in full on its own page: a list may have fifty of them
+    if stands.reason is job_status.NO_CODE:  # in full on its own page: a list may have fifty of them
         return gettext("There is no code at its path: renamed, removed, or not deployed here yet.")
     return str(stands.reason)
 

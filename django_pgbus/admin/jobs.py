@@ -18,10 +18,10 @@ from django_pgbus.admin.event_filters import EventFilter, EventsFilter
 from django_pgbus.admin.job_decisions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.lists import FarQueueFilter, QueueFilter, RunningFilter, field_filter
 from django_pgbus.admin.work import BatchFilter, WorkAdmin
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Kind, Standing
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Kind, Standing
 
 SOONEST: Final = _("Searched are those that are due first in each queue.")
 WORK: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
@@ -51,7 +51,7 @@ class MessageAdmin(AllJobsAdmin):
 
     def standing(self, row: Any) -> Standing:
         """Return how it stands in the line."""
-        return waiting.with_code(waiting.in_line(row, row.situation), has_code=row.found_task is not None)
+        return job_status.with_code(job_status.in_line(row, row.situation), has_code=row.found_task is not None)
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return a job and, if it is ready, how many go before it."""
@@ -135,7 +135,7 @@ class DelayedAdmin(WorkAdmin):
 
     def standing(self, row: Any) -> Standing:
         """Return what it waits for."""
-        stands = waiting.with_code(waiting.later(row, row.situation), has_code=row.found_task is not None)
+        stands = job_status.with_code(job_status.later(row, row.situation), has_code=row.found_task is not None)
         if stands.kind is Kind.WAITING and row.reason == Delayed.Reason.RETRY:
             return replace(stands, reason=f"{stands.reason} {job_words.next_attempt(row, row.found_task)}")
         return stands
@@ -167,12 +167,12 @@ class ArchivedAdmin(WorkAdmin):
     def standing(self, row: Any) -> Standing:
         """Return how it ended."""
         if row.outcome == Archived.Outcome.DISCARDED:
-            return waiting.ended(row.outcome, _("It was discarded and never runs again."))
+            return job_status.ended(row.outcome, _("It was discarded and never runs again."))
         if row.outcome == Archived.Outcome.SKIPPED:
-            return waiting.ended(row.outcome, event_contents.why_skipped(row.note))
+            return job_status.ended(row.outcome, event_contents.why_skipped(row.note))
         took = words.between(row.started_at, row.finished_at)
         reason = gettext("Its last run took %(age)s.") % {"age": took} if took else ""
-        return waiting.ended(row.outcome, reason)
+        return job_status.ended(row.outcome, reason)
 
     @admin.display(description=_("ran for"))
     def ran_for(self, obj: Any) -> str:

@@ -28,6 +28,7 @@ from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.conf import database
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.observability import key_names
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import StoredKey, why_unusable
@@ -37,7 +38,6 @@ from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
-from django_pgbus.worker.waiting import Text
 
 Told = tuple[str, int]  # a message, and its level
 

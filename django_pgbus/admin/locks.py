@@ -25,6 +25,7 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.concurrency.stats import KeyStats, Totals
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.queues.models import Delayed, Message
@@ -33,7 +34,6 @@ from django_pgbus.tasks import secret_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
-from django_pgbus.worker.waiting import Text
 
 MOST_OF_A_KEY: Final = 120  # in a table; its confirmations show it whole
 VIEW_LIMITED: Final = "pgbus.view_semaphore"

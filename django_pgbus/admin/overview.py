@@ -21,6 +21,8 @@ from django_pgbus.admin.reading import Found, read
 from django_pgbus.admin.schedules.states import count_problems
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import BlockedExecution
+from django_pgbus.diagnostics import job_status, problems
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.insights import stats as insights
@@ -31,9 +33,7 @@ from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.models import StreamLog
-from django_pgbus.worker import hindrances, waiting
 from django_pgbus.worker.models import Worker
-from django_pgbus.worker.waiting import Text
 
 HOUR: Final = 3600.0
 MOST_STREAMS: Final = 20
@@ -52,7 +52,7 @@ PARTS: Final[dict[str, Part]] = {
     "queues": Part(label=_("queues"), ask=lambda: stats.queues(), pages=(Message, Delayed, DeadLetter, QueueState)),
     "situation": Part(
         label=_("workers"),
-        ask=lambda: waiting.situation(),
+        ask=lambda: job_status.situation(),
         pages=(Worker, QueueState, StreamLog, Subscription),
     ),
     "parked": Part(label=_("parked jobs"), ask=lambda: concurrency_stats.parked(), pages=(BlockedExecution,)),
@@ -62,11 +62,11 @@ PARTS: Final[dict[str, Part]] = {
     "streams": Part(label=_("streams"), ask=lambda: stream_stats.overview(MOST_STREAMS + 1), pages=(StreamLog,)),
     "alarms": Part(label=_("alarms of streams"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
     "schedules": Part(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
-    "unknown": Part(label=_("tasks that wait"), ask=lambda: hindrances.unknown_tasks(), pages=(Message,)),
+    "unknown": Part(label=_("tasks that wait"), ask=lambda: problems.unknown_tasks(), pages=(Message,)),
     "series": Part(label=_("what ran in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)),
     "rates": Part(label=_("rates of the queues"), ask=lambda: insights.rates(), pages=(RunCount,)),
-    "tables": Part(label=_("tables"), ask=lambda: hindrances.tables(), pages=(Worker,)),
-    "held": Part(label=_("open transactions"), ask=lambda: hindrances.held(), pages=(Worker,)),
+    "tables": Part(label=_("tables"), ask=lambda: problems.tables(), pages=(Worker,)),
+    "held": Part(label=_("open transactions"), ask=lambda: problems.held(), pages=(Worker,)),
 }
 
 

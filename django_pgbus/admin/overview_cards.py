@@ -12,13 +12,13 @@ from django_pgbus.admin import charts, words
 from django_pgbus.admin.reading import Found
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.concurrency.stats import Parked
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.insights.models import RunCount
 from django_pgbus.insights.stats import Point
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count, Totals
 from django_pgbus.worker.models import Worker
-from django_pgbus.worker.waiting import Situation
 
 Pages = Mapping[type[Model], str]
 Card = dict[str, Any]

@@ -13,17 +13,17 @@ from django_pgbus.admin import stream_words, words
 from django_pgbus.admin.queues import state_of
 from django_pgbus.admin.reading import Found
 from django_pgbus.admin.workers import WORDS
+from django_pgbus.diagnostics import problems
+from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.problems import Held
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import Message, QueueState
 from django_pgbus.queues.stats import Count, QueueStats
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import StreamState
-from django_pgbus.worker import hindrances
 from django_pgbus.worker import stats as worker_stats
-from django_pgbus.worker.hindrances import Held
 from django_pgbus.worker.models import Worker
 from django_pgbus.worker.stats import Health, WorkerStats
-from django_pgbus.worker.waiting import Situation
 
 Pages = Mapping[type[Model], str]
 Table = dict[str, Any]
@@ -158,7 +158,7 @@ def _database(health: Sequence[TableStats] | None, held: Sequence[Held] | None) 
 
 
 def _health(table: TableStats) -> dict[str, Any]:
-    lags = hindrances.lags(table)
+    lags = problems.lags(table)
     return {
         "name": words.showable(table.name),
         "kind": "waiting" if lags else "ready",

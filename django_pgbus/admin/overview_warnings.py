@@ -11,6 +11,7 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin import words
 from django_pgbus.admin.reading import Found
+from django_pgbus.diagnostics import problems as diagnostic_problems
 from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import DeadLetter, Message, QueueState
@@ -18,7 +19,6 @@ from django_pgbus.queues.stats import QueueStats
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import Alarms
-from django_pgbus.worker import hindrances
 from django_pgbus.worker.models import Worker
 from django_pgbus.worker.stats import WorkerStats
 
@@ -71,7 +71,7 @@ def _first(all_of_a_kind: Iterable[Warning]) -> list[Warning]:
 
 def _nobody(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Warning]:
     url = pages.get(Worker) or pages.get(QueueState)
-    if not url or not hindrances.nobody(workers):
+    if not url or not diagnostic_problems.nobody(workers):
         return
     if any(worker.takes_jobs for worker in workers):
         yield _lost(url, gettext("No running worker takes jobs: whatever is enqueued waits."))
@@ -84,9 +84,9 @@ def _nobody(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Warning]:
 
 
 def _unserved(pages: Pages, queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Iterator[Warning]:
-    if QueueState not in pages or hindrances.nobody(workers):  # then that is said, for all of them
+    if QueueState not in pages or diagnostic_problems.nobody(workers):  # then that is said, for all of them
         return
-    for queue in hindrances.unserved(queues, workers):
+    for queue in diagnostic_problems.unserved(queues, workers):
         text = gettext("No running worker serves queue %(queue)s: %(number)s ready, the oldest for %(age)s.") % {
             "queue": words.showable(queue.name),
             "number": words.count(queue.ready),
@@ -110,10 +110,10 @@ def _of_workers(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Warnin
     url = pages.get(Worker)
     if not url:
         return
-    if silent := len(hindrances.silent(workers)):
+    if silent := len(diagnostic_problems.silent(workers)):
         text = ngettext("%(number)s worker fell silent.", "%(number)s workers fell silent.", silent)
         yield _lost(url, text % {"number": words.number(silent)})
-    if deaf := len(hindrances.deaf(workers)):
+    if deaf := len(diagnostic_problems.deaf(workers)):
         text = ngettext(
             "%(number)s worker hears no notifications and only polls.",
             "%(number)s workers hear no notifications and only poll.",
@@ -123,9 +123,9 @@ def _of_workers(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Warnin
 
 
 def _subscribed(pages: Pages, subscriptions: Sequence[Any], workers: Sequence[WorkerStats]) -> Iterator[Warning]:
-    if hindrances.nobody(workers):
+    if diagnostic_problems.nobody(workers):
         return
-    if unserved := hindrances.unheard((one.queue for one in subscriptions), workers):
+    if unserved := diagnostic_problems.unheard((one.queue for one in subscriptions), workers):
         text = ngettext(
             "Handlers are subscribed to a queue that no running worker serves: %(names)s.",
             "Handlers are subscribed to queues that no running worker serves: %(names)s.",
@@ -137,7 +137,7 @@ def _subscribed(pages: Pages, subscriptions: Sequence[Any], workers: Sequence[Wo
 def _paused(pages: Pages, queues: Sequence[QueueStats]) -> Iterator[Warning]:
     if not (url := pages.get(QueueState)):
         return
-    for queue in hindrances.held_up(queues):
+    for queue in diagnostic_problems.held_up(queues):
         number = queue.ready or queue.delayed
         text = ngettext(
             "Queue %(queue)s is paused since %(time)s, and %(number)s job waits in it.",
@@ -208,7 +208,7 @@ def _open(found: Found) -> Iterator[Warning]:
 
 
 def _dead_rows(tables: Sequence[TableStats]) -> Iterator[Warning]:
-    for table in filter(hindrances.lags, tables):
+    for table in filter(diagnostic_problems.lags, tables):
         told = {"table": table.name, "dead": words.number(table.dead), "live": words.number(table.live)}
         text = gettext("%(table)s has %(dead)s dead rows beside %(live)s live ones: autovacuum lags behind.")
         yield _waiting(DATABASE, text % told)

@@ -19,10 +19,10 @@ from django_pgbus.admin.jobs import WORK
 from django_pgbus.admin.lists import ChoiceFilter, FarQueueFilter, GivenFilter
 from django_pgbus.admin.work import BatchFilter, WorkAdmin
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Standing
 from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Standing
 
 MOST_OF_A_KEY: Final = 60  # in the list
 IN_LINE: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # as they are let in
@@ -88,7 +88,7 @@ class ParkedAdmin(WorkAdmin):
 
     def standing(self, row: Any) -> Standing:
         """Return what it waits for."""
-        return waiting.with_code(waiting.parked(row, row.situation), has_code=row.found_task is not None)
+        return job_status.with_code(job_status.parked(row, row.situation), has_code=row.found_task is not None)
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add the way to the locks."""

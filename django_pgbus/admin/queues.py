@@ -19,6 +19,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin import words
 from django_pgbus.admin.base import PgbusAdmin, within_bounds
 from django_pgbus.conf import database
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
@@ -26,7 +27,6 @@ from django_pgbus.queues.stats import Count, QueueStats
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import WorkerStats
-from django_pgbus.worker.waiting import Text
 
 PAUSE_PERMISSION: Final = "pgbus.pause_queue"
 # Browsers drop these from the path of a URL. No queue name contains a star.

@@ -7,8 +7,8 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin import words
+from django_pgbus.diagnostics.job_status import Standing
 from django_pgbus.queues.models import DeadLetter
-from django_pgbus.worker.waiting import Standing
 
 
 def shown_standing(standing: Standing) -> SafeString:

@@ -20,12 +20,12 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin import stream_words, words
 from django_pgbus.admin.key_decisions import KeyDecision, Log, Told
 from django_pgbus.conf import database
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.streams import groups, retention_lock, stats
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.worker.waiting import Text
 
 VIEW: Final = "pgbus.view_streamlog"
 NAMED: Final = 10  # groups that are behind

@@ -28,6 +28,8 @@ from django_pgbus.admin.key_pages import KeyDecidingAdmin
 from django_pgbus.admin.rewind import REWIND
 from django_pgbus.admin.shown import shown_path
 from django_pgbus.admin.stream_decisions import OVERRIDE, PAUSE, RESUME
+from django_pgbus.diagnostics import job_status as waiting
+from django_pgbus.diagnostics.job_status import Kind, Situation, Text
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
@@ -43,8 +45,6 @@ from django_pgbus.streams.states import (
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.sensitive import masked_entry_key
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Kind, Situation, Text
 
 MOST_OF_A_SEARCH: Final = 100
 MOST_PARTITIONS_SHOWN: Final = 30

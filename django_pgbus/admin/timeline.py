@@ -14,8 +14,8 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin import contents, event_contents, job_words, words
 from django_pgbus.admin.contents import Attempt
 from django_pgbus.concurrency.models import BlockedExecution
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.worker.waiting import Text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,9 +14,9 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin import words
 from django_pgbus.admin.key_decisions import KeyDecision, Log, Told
 from django_pgbus.conf import database
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import subscriptions
 from django_pgbus.events.models import Subscription
-from django_pgbus.worker.waiting import Text
 
 
 class Unbind(KeyDecision):

@@ -27,12 +27,12 @@ from django_pgbus.admin.timeline import timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Standing, Text
 from django_pgbus.observability import key_names
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Standing, Text
 
 TABLES: Final[dict[str, type[Model]]] = {
     "ready": Message,
@@ -142,7 +142,7 @@ class WorkAdmin(EventCopiesAdmin):
         """Attach to each row its task or handler, if it can be imported, and how it stands."""
         paths = {_key(row) for row in rows}
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
-        situation = waiting.situation()
+        situation = job_status.situation()
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
         masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
         for row in rows:

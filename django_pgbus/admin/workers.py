@@ -12,9 +12,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin import words
 from django_pgbus.admin.base import PgbusAdmin, within_bounds
+from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
-from django_pgbus.worker.waiting import Text
 
 WORDS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("beating"), ""),

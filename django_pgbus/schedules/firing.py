@@ -35,8 +35,8 @@ from django_pgbus.tasks import payload
 from django_pgbus.tasks.bulk import Outcome
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
 from django_pgbus.tasks.failures import Scrub, describe
-from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.listeners import only_django_listens
+from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction

@@ -17,10 +17,10 @@ from django.urls import reverse
 from django.utils.safestring import mark_safe
 
 from django_pgbus.admin import overview, reading, words
+from django_pgbus.diagnostics import problems
+from django_pgbus.diagnostics.problems import Held
 from django_pgbus.models import QueueState, StreamLog
 from django_pgbus.postgres.stats import TableStats
-from django_pgbus.worker import hindrances
-from django_pgbus.worker.hindrances import Held
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.stream_rows import a_dead, a_group, a_stream
@@ -258,8 +258,8 @@ def test_the_list_of_pages_stands_below(admin_client: Client) -> None:
 
 
 def test_nothing_wrong_is_said_too(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hindrances, "tables", list)  # other tests leave dead rows
-    monkeypatch.setattr(hindrances, "held", list)  # and other processes have transactions
+    monkeypatch.setattr(problems, "tables", list)  # other tests leave dead rows
+    monkeypatch.setattr(problems, "held", list)  # and other processes have transactions
     StreamLog.objects.all().delete()
     rows.a_worker(queues="*, @*: 5")
     assert warned(admin_client) == {}
@@ -296,8 +296,8 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
     messages = TableStats(name="pgbus_messages", live=100, dead=120_000, size=1 << 20, vacuumed=900.0)
     levels = TableStats(name="pgbus_levels", live=1, dead=0, size=1 << 13, vacuumed=None)
     session = Held(prepared=False, name="4711", about="shop-web, shop, idle", seconds=843.0, holds_snapshot=True)
-    monkeypatch.setattr(hindrances, "tables", lambda: [messages, levels])
-    monkeypatch.setattr(hindrances, "held", lambda: [session])
+    monkeypatch.setattr(problems, "tables", lambda: [messages, levels])
+    monkeypatch.setattr(problems, "held", lambda: [session])
     found = {plain(text): url for text, url in warned(admin_client).items()}
     assert found["1 worker hears no notifications and only polls."] == listed("worker")
     (paused,) = [text for text in found if text.startswith("Queue reports is paused since")]
@@ -331,9 +331,9 @@ def test_an_open_transaction_is_found_with_whose_it_is() -> None:
         other.sql("SET application_name = 'shop-web'")
         other.open()
         other.sql("SELECT 1")
-        (found,) = [one for one in hindrances.held(0.0) if "shop-web" in one.about]
+        (found,) = [one for one in problems.held(0.0) if "shop-web" in one.about]
         assert (found.prepared, found.name) == (False, str(other.pid))
-        assert hindrances.held() == []
+        assert problems.held() == []
         other.roll_back()
 
 
@@ -480,12 +480,12 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
 def test_names_marked_as_safe_are_still_text(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     held = Held(prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True)
     bloated = TableStats(name=mark_safe(EVIL), live=0, dead=20_000, size=1 << 20, vacuumed=None)
-    monkeypatch.setattr(hindrances, "held", lambda: [held])
-    monkeypatch.setattr(hindrances, "tables", lambda: [bloated])
-    monkeypatch.setattr(hindrances, "unknown_tasks", lambda: [mark_safe(EVIL)])
+    monkeypatch.setattr(problems, "held", lambda: [held])
+    monkeypatch.setattr(problems, "tables", lambda: [bloated])
+    monkeypatch.setattr(problems, "unknown_tasks", lambda: [mark_safe(EVIL)])
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())
 
 
 def test_a_name_that_is_no_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hindrances, "unknown_tasks", lambda: ["shop.\udcff"])
+    monkeypatch.setattr(problems, "unknown_tasks", lambda: ["shop.\udcff"])
     assert "shop.\\udcff waits" in shown(admin_client).content.decode()

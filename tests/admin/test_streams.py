@@ -15,12 +15,12 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus.admin import entry_decisions, stream_words
+from django_pgbus.diagnostics.job_status import Kind, situation
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog, Worker
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Refusal
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.worker.waiting import Kind, situation
 from tests.admin import consumers, rows  # noqa: F401  (the consumers are declared)
 from tests.admin.conftest import Login
 from tests.admin.stream_rows import (

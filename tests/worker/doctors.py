@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 
 import django_pgbus
+from django_pgbus.diagnostics.doctor import checklist as doctor
+from django_pgbus.diagnostics.doctor import project
+from django_pgbus.diagnostics.doctor.findings import Finding, Grade
 from django_pgbus.queues.models import Message
-from django_pgbus.worker import doctor, doctor_project
-from django_pgbus.worker.findings import Finding, Grade
 from django_pgbus.worker.models import Worker
 from tests.jobs import noop
 from tests.scheduled import no_schedules_in_code
@@ -64,7 +65,7 @@ def findings(subject: str | None = None) -> list[Finding]:
     too: they do not depend on the database, and the tests of the command run them.
     """
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(doctor_project, "configuration", lambda: ())
+        patched.setattr(project, "configuration", lambda: ())
         if subject is not None:
             patched.setattr(doctor, "LOOKS", {subject: doctor.LOOKS[subject]})
         return [one for one in doctor.examine() if subject in {None, one.subject}]

@@ -16,11 +16,13 @@ from django.test import override_settings
 from django.utils import timezone
 
 import django_pgbus
+from django_pgbus.diagnostics.doctor import checklist as doctor
+from django_pgbus.diagnostics.doctor import project as doctor_project
+from django_pgbus.diagnostics.doctor import server, settings, workload
+from django_pgbus.diagnostics.doctor.findings import Finding, Grade, as_document
 from django_pgbus.events.models import Subscription
 from django_pgbus.models import BlockedExecution
 from django_pgbus.queues.models import Delayed, QueueState
-from django_pgbus.worker import doctor, doctor_project, doctor_server, doctor_settings, doctor_work
-from django_pgbus.worker.findings import Finding, Grade, as_document
 from django_pgbus.worker.models import Worker
 from tests.jobs import noop
 from tests.worker.doctors import complaint, complaints, message, worker_row
@@ -35,7 +37,7 @@ SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.LOOKS}
 
 
 def test_a_healthy_system_is_one_line_for_each_look(healthy, monkeypatch):
-    monkeypatch.setattr(doctor_settings, "RULES", ())  # of a server that need not be durable
+    monkeypatch.setattr(settings, "RULES", ())  # of a server that need not be durable
     message()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
@@ -83,7 +85,7 @@ def test_the_worst_grade_stands_for_the_whole():
 
 
 def test_a_warning_is_no_exit_code(healthy, monkeypatch):
-    monkeypatch.setattr(doctor_settings, "RULES", ())
+    monkeypatch.setattr(settings, "RULES", ())
     QueueState.objects.create(queue="default", paused_at=timezone.now())
     message()
     out = StringIO()
@@ -223,7 +225,7 @@ def test_a_queue_that_is_a_slip_of_the_pen_is_named_with_the_right_one(healthy):
     ],
 )
 def test_names_that_look_alike(one, other, alike):
-    assert doctor_work.looks_like(one, other) is alike
+    assert workload.looks_like(one, other) is alike
 
 
 def test_a_paused_queue_and_a_deaf_worker_are_named(healthy):
@@ -254,11 +256,11 @@ def test_workers_that_need_more_connections_than_there_are(healthy):
     worker_row(name="greedy", capacity=100_000)
 
     found = complaint("connections", "max_connections")
-    assert found.text.startswith(f"2 living workers use up to {100_001 + 2 * doctor_server.BESIDE_ITS_THREADS}")
+    assert found.text.startswith(f"2 living workers use up to {100_001 + 2 * server.BESIDE_ITS_THREADS}")
 
 
 def test_connections_that_are_nearly_used_up(healthy, monkeypatch):
-    monkeypatch.setattr(doctor_server, "NEARLY_FULL", 0.0)
+    monkeypatch.setattr(server, "NEARLY_FULL", 0.0)
     assert "are in use" in complaint("connections", "max_connections").text
 
 
@@ -286,7 +288,7 @@ def test_code_that_exits_when_it_is_imported_ends_no_look(healthy):
 
 
 def test_many_paths_that_no_longer_exist_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(doctor_work, "MOST_NAMED", 2)
+    monkeypatch.setattr(workload, "MOST_NAMED", 2)
     for number in range(5):
         message(task=f"tests.jobs.gone{number}")
 

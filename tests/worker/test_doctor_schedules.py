@@ -4,9 +4,9 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import recurring
+from django_pgbus.diagnostics.doctor import project, schedules, server
+from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.schedules import registry
-from django_pgbus.worker import doctor_project, doctor_schedules, doctor_server
-from django_pgbus.worker.findings import Grade
 from tests.jobs import noop
 from tests.scheduled import no_schedules_in_code, schedule_row
 from tests.worker.doctors import complaint, worker_row
@@ -21,7 +21,7 @@ def empty_registry():
 
 
 def grades():
-    found = list(doctor_schedules.look())
+    found = list(schedules.look())
     assert all(finding.remedy for finding in found if finding.where)
     return {finding.where: finding.grade for finding in found}
 
@@ -40,11 +40,11 @@ def test_late_and_failing_schedules_and_missing_tasks_fail():
     schedule_row("renamed", task="tests.jobs.gone")
     schedule_row("exits", task="tests.admin.exits.on_import")
     assert grades() == dict.fromkeys(["late", "failing", "tests.jobs.gone", "tests.admin.exits.on_import"], Grade.FAIL)
-    assert "secret" not in repr(list(doctor_schedules.look()))
+    assert "secret" not in repr(list(schedules.look()))
 
 
 def test_findings_are_limited(monkeypatch):
-    monkeypatch.setattr(doctor_schedules, "MAX_FINDINGS", 1)
+    monkeypatch.setattr(schedules, "MAX_FINDINGS", 1)
     for name in "abc":
         schedule_row(name, task=f"tests.jobs.gone_{name}", error="Error")
     assert grades() == dict.fromkeys(["c", "tests.jobs.gone_a", ""], Grade.FAIL)
@@ -59,15 +59,15 @@ def test_schedules_that_workers_have_not_seen_are_warnings(monkeypatch):
 def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeypatch):
     monkeypatch.setattr(registry, "autodiscover", lambda announce: recurring(every=60)(noop))
     monkeypatch.setattr("tests.jobs.noop", None)
-    assert "pgbus.W013" in {finding.where for finding in doctor_project.configuration()}
+    assert "pgbus.W013" in {finding.where for finding in project.configuration()}
 
 
 def test_the_connection_budget_includes_the_scheduler():
     worker_row(capacity=100_000)
-    needed = 100_000 + doctor_server.BESIDE_ITS_THREADS
-    assert str(needed) in next(doctor_server.room()).text
+    needed = 100_000 + server.BESIDE_ITS_THREADS
+    assert str(needed) in next(server.room()).text
     schedule_row("any")
-    assert str(needed + 1) in next(doctor_server.room()).text
+    assert str(needed + 1) in next(server.room()).text
 
 
 @pytest.mark.django_db(transaction=True)

@@ -10,9 +10,9 @@ import pytest
 from django.db import DatabaseError, migrations
 
 import django_pgbus.migrations
+from django_pgbus.diagnostics.doctor import schema, sequences, vacuum
+from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.models import Subscription
-from django_pgbus.worker import doctor_schema, doctor_sequences, doctor_vacuum
-from django_pgbus.worker.findings import Grade
 from tests.sessions import execute
 from tests.streams.following import a_group, a_stream
 from tests.worker.doctors import complaint, complaints, message
@@ -189,13 +189,13 @@ def handwritten():
 def test_the_doctor_knows_everything_that_migrations_make_by_hand():
     text = "\n".join(handwritten())
     assert set(re.findall(r"ADD CONSTRAINT (\w+)", text)) == {
-        name for names in doctor_schema.CHECKS.values() for name in names
+        name for names in schema.CHECKS.values() for name in names
     }
-    assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(doctor_schema.FUNCTIONS)
-    assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {doctor_sequences.IDS, doctor_sequences.POSITIONS}
+    assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
+    assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {sequences.IDS, sequences.POSITIONS}
     assert not re.findall(r"CREATE (?:UNIQUE )?INDEX|CREATE TRIGGER", text)
     room = re.findall(r"ALTER TABLE (\w+) SET \(\s*fillfactor = (\d+)", text)
-    assert {table: int(factor) for table, factor in room} == doctor_vacuum.FILLFACTORS
+    assert {table: int(factor) for table, factor in room} == vacuum.FILLFACTORS
 
 
 # --- sequences ----------------------------------------------------------------------------------------

@@ -8,9 +8,9 @@ import pytest
 from django.db import connection
 from django.test import override_settings
 
+from django_pgbus.diagnostics.doctor import server
+from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.postgres.listen import Listener
-from django_pgbus.worker import doctor_server
-from django_pgbus.worker.findings import Grade
 from tests.sessions import execute
 from tests.streams.following import a_stream
 from tests.worker.doctors import complaint, complaints, findings
@@ -78,7 +78,7 @@ def test_a_session_that_is_never_ended_is_worth_a_word(healthy, session_options)
 
 def test_a_clock_that_is_off_is_a_warning(healthy, monkeypatch):
     real = time.time
-    monkeypatch.setattr(doctor_server.time, "time", lambda: real() - 600)
+    monkeypatch.setattr(server.time, "time", lambda: real() - 600)
 
     (found,) = complaints()
     assert found.subject == "clock"
@@ -86,7 +86,7 @@ def test_a_clock_that_is_off_is_a_warning(healthy, monkeypatch):
 
 
 def test_a_server_of_the_future_is_a_warning(healthy, monkeypatch):
-    monkeypatch.setattr(doctor_server, "NEWEST_POSTGRES", 9)
+    monkeypatch.setattr(server, "NEWEST_POSTGRES", 9)
     assert "newer" in complaint("database", "default").text
 
 
@@ -111,7 +111,7 @@ def test_a_listener_that_a_pooler_has_made_deaf_is_a_warning(healthy, monkeypatc
 
 @pytest.mark.django_db(transaction=True, databases=["default", "other"])
 def test_an_alias_for_notifications_that_is_another_database_fails(monkeypatch):
-    monkeypatch.setattr(doctor_server, "SELF_TEST_WAIT", 0.2)
+    monkeypatch.setattr(server, "SELF_TEST_WAIT", 0.2)
     with override_settings(PGBUS={"DATABASE": "default", "LISTEN_DATABASE": "other"}):
         found = complaint("notifications", "other")
 

@@ -13,10 +13,10 @@ from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from django_pgbus import Stream, consume
+from django_pgbus.diagnostics.doctor import streams as doctor_streams
+from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.models import Cursor, EntryException, RangeLease, Worker
 from django_pgbus.streams import groups
-from django_pgbus.worker import doctor_streams
-from django_pgbus.worker.findings import Grade
 from tests.sessions import execute, until
 from tests.streams.following import Claimer, a_group, a_stream, nothing, nothing_declared
 from tests.worker.doctors import findings

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from django_pgbus.worker import doctor_vacuum
-from django_pgbus.worker.findings import Grade
+from django_pgbus.diagnostics.doctor import vacuum
+from django_pgbus.diagnostics.doctor.findings import Grade
 from tests.sessions import execute, sessions
 from tests.worker.doctors import complaint, complaints
 from tests.worker.doctors import healthy as healthy
@@ -28,7 +28,7 @@ def test_autovacuum_that_is_off_for_a_table_fails(healthy, options):
 
 
 def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(doctor_vacuum, "MANY_DEAD", 100)
+    monkeypatch.setattr(vacuum, "MANY_DEAD", 100)
     execute("VACUUM pgbus_levels")
     execute("ALTER TABLE pgbus_levels SET (autovacuum_enabled = false)")
     try:
@@ -55,7 +55,7 @@ def test_pages_without_room_for_updates_are_named(healthy):
 
 @pytest.fixture
 def impatient(monkeypatch):
-    monkeypatch.setattr(doctor_vacuum, "OLD", -1.0)
+    monkeypatch.setattr(vacuum, "OLD", -1.0)
 
 
 def test_an_old_transaction_and_its_snapshot_are_named(healthy, impatient):

@@ -11,11 +11,11 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
+from django_pgbus.diagnostics import problems
+from django_pgbus.diagnostics.health import Status, verdict
 from django_pgbus.models import Election, StreamLog, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker import hindrances
-from django_pgbus.worker.verdict import Status, verdict
 from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_group, a_stream
 
@@ -128,7 +128,7 @@ def test_a_transaction_is_long_to_both(
     def rows_of(*asked: Any) -> list[Any]:
         return [SimpleNamespace(kind="session", name="4711", text="shop-web", seconds=seconds, holds_snapshot=True)]
 
-    monkeypatch.setattr(hindrances.doctor_sql, "TRANSACTIONS", SimpleNamespace(rows=rows_of))
+    monkeypatch.setattr(problems.sql, "TRANSACTIONS", SimpleNamespace(rows=rows_of))
     monkeypatch.setattr(
         database_stats, "transactions", lambda: database_stats.Transactions(oldest=seconds, held_back=0)
     )

@@ -10,12 +10,13 @@ import pytest
 from django.db import ProgrammingError, transaction
 
 from django_pgbus import recurring, schedule
+from django_pgbus.diagnostics.doctor import catalog_sql, permissions, schedules, vacuum
+from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
-from django_pgbus.worker import doctor_permissions, doctor_schedules, doctor_server_sql, doctor_vacuum, sequences
-from django_pgbus.worker.findings import Grade
+from django_pgbus.worker import sequences
 from tests.jobs import noop
 from tests.line import claim, put, succeed
 from tests.scheduled import no_schedules_in_code
@@ -64,11 +65,11 @@ def as_role():
 def follow_the_doctor():
     """Grant what the doctor asks for, and nothing more; return what it was about."""
     with as_role():
-        found = [one for one in doctor_permissions.look() if one.grade is not Grade.OK]
+        found = [one for one in permissions.look() if one.grade is not Grade.OK]
     for one in found:
         execute(one.remedy)
     with as_role():
-        assert [one.grade for one in doctor_permissions.look()] == [Grade.OK]
+        assert [one.grade for one in permissions.look()] == [Grade.OK]
     return {one.where for one in found}
 
 
@@ -86,7 +87,7 @@ def test_the_grants_that_the_doctor_names_are_enough_for_schedules():
         recurring(every=60)(noop)
         schedule("at run time", noop, every=60)
         assert len(fire_schedules(at=datetime(2090, 1, 1, tzinfo=UTC))) == 2
-        assert [one.grade for one in doctor_schedules.look()] == [Grade.OK]
+        assert [one.grade for one in schedules.look()] == [Grade.OK]
 
 
 def test_a_log_grows_and_is_cut_back():
@@ -178,11 +179,11 @@ def test_the_doctor_names_what_was_revoked_from_everybody(revoked, where):
 
 def test_the_doctor_counts_the_connections_of_other_roles():
     with sessions(2), as_role():
-        assert doctor_server_sql.ROOM.row().database_used >= 3
+        assert catalog_sql.ROOM.row().database_used >= 3
 
 
 def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):
-    monkeypatch.setattr(doctor_vacuum, "FAR_BEHIND", 1)
+    monkeypatch.setattr(vacuum, "FAR_BEHIND", 1)
     with sessions() as other:
         other.open()
         other.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
@@ -190,6 +191,6 @@ def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):
         for _ in range(3):
             execute("SELECT pg_current_xact_id()")
         with as_role():
-            found = {one.subject: one for one in doctor_vacuum.transactions()}
+            found = {one.subject: one for one in vacuum.transactions()}
         other.commit()
         assert (found["snapshots"].grade, found["snapshots"].where) == (Grade.WARN, str(other.pid))

@@ -15,11 +15,11 @@ import pytest
 from django.db import connection, connections, transaction
 
 from django_pgbus import signals
+from django_pgbus.diagnostics.doctor import server
+from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS, close, own_connection, prepare_statements
-from django_pgbus.worker import doctor_server
-from django_pgbus.worker.findings import Grade
 from tests import jobs
 from tests.line import COMMITTED, long_up  # noqa: F401  (a fixture for all tests here)
 from tests.running import a_worker
@@ -156,7 +156,7 @@ def test_a_worker_says_whether_it_hears():
 
 
 def test_the_doctor_tells_the_same():
-    (found,) = doctor_server.notifications()
+    (found,) = server.notifications()
     if LISTEN == "direct":
         assert found.grade is Grade.OK
         assert "arrive on alias 'direct', through a pooler" in found.text

@@ -8,9 +8,9 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 import django_pgbus
-from django_pgbus.worker.doctor import examine
-from django_pgbus.worker.doctor_streams import CannotRepair, repair_cursor
-from django_pgbus.worker.findings import Finding, Grade, as_document, worst
+from django_pgbus.diagnostics.doctor.checklist import examine
+from django_pgbus.diagnostics.doctor.findings import Finding, Grade, as_document, worst
+from django_pgbus.diagnostics.doctor.streams import CannotRepair, repair_cursor
 from django_pgbus.worker.other_database import use_database
 
 

@@ -1,12 +1,12 @@
-"""How a job stands, in words: of one that has not ended as `worker/waiting.py` says it to everybody."""
+"""How a job stands, in words: of one that has not ended as `diagnostics/job_status.py` says it to everybody."""
 
 from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import words
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation
 
 ENDED: Final = {
     "succeeded": "It ran, and succeeded.",
@@ -29,7 +29,7 @@ class Stands(NamedTuple):
 
 def standing(job: Any, situation: Situation) -> Stands:
     """Return how a job stands, wherever it is."""
-    found = waiting.standing(job, situation)
+    found = job_status.standing(job, situation)
     if job.state == "dead":
         reason = DIED.get(job.reason, words.name(job.reason))
     elif job.state in ENDED:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import words
 from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal, StreamState
-from django_pgbus.worker.waiting import Situation
 
 REFUSALS: Final[dict[Refusal, str]] = {
     Refusal.FENCE: "Its cursor was left by a version that settles positions by another rule.",

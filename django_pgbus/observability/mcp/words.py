@@ -7,8 +7,8 @@ from typing import Final
 
 from django.utils.timezone import is_aware, make_aware
 
-from django_pgbus.worker.verdict import age as age
-from django_pgbus.worker.verdict import many as many
+from django_pgbus.diagnostics.health import age as age
+from django_pgbus.diagnostics.health import many as many
 
 MOST_CHARACTERS: Final = 4_000
 MOST_OF_A_NAME: Final = 300

@@ -10,6 +10,8 @@ from uuid import UUID
 
 from pydantic import Field
 
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.stats import Copy, Counts
@@ -21,8 +23,6 @@ from django_pgbus.observability.mcp.words import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import stats as job_stats
 from django_pgbus.worker import stats as worker_stats
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation
 
 Where = Literal["pending", "dead", "processed"]
 LISTS: Final[dict[str, Callable[[str, int], list[Copy]]]] = {
@@ -114,7 +114,7 @@ def pgbus_events(
     limit: inputs.Limit = 50,
 ) -> Events:
     """Tell the event bus: handlers' copies of events and how they stand, subscriptions, and topics that met no handler."""
-    situation = waiting.situation()
+    situation = job_status.situation()
     unrouted = claim_stats.unrouted(text, MOST_TOPICS)
     return Events(
         counts=stats.counts(),
@@ -153,7 +153,7 @@ def pgbus_event(
         event_id=event,
         topic=words.name(copies[0].topic or ""),
         published_at=words.known_utc(copies[0].enqueued_at),
-        copies=_copies(copies, waiting.situation()),
+        copies=_copies(copies, job_status.situation()),
         claims=[
             Claim(
                 handler=words.name(one.handler),

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from django_pgbus.diagnostics.health import Status, verdict
 from django_pgbus.observability.mcp import words
 from django_pgbus.queues.stats import Count
 from django_pgbus.worker.stats import Health as WorkerHealth
-from django_pgbus.worker.verdict import Status, verdict
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

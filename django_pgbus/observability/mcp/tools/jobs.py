@@ -9,6 +9,8 @@ from uuid import UUID
 
 from pydantic import Field
 
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp import contents, inputs, words
 from django_pgbus.observability.mcp.contents import Attempt
@@ -16,8 +18,6 @@ from django_pgbus.observability.mcp.standing import standing
 from django_pgbus.observability.mcp.words import Refused
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.stats import Page
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
 Queue = Annotated[inputs.Text, Field(description="The name of one queue; empty: all.")]
@@ -128,7 +128,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
     """Tell one job, wherever it is: how it stands, its times, its attempts and errors, what it carries (redacted)."""
     job = found(id)
     code = contents.code_of(job)
-    situation = waiting.situation()
+    situation = job_status.situation()
     stands = standing(job, situation)
     carried = contents.of_job(job, code, tell=contents.may_tell(include_payload))
     bound = constraints.readable(job.constraints)
@@ -183,7 +183,7 @@ def worker_name(job: Any, situation: Situation) -> str:
 
 
 def _listed(page: Page) -> Jobs:
-    situation = waiting.situation()
+    situation = job_status.situation()
     return Jobs(jobs=[_one(job, situation) for job in key_names.masked_jobs(page.jobs)], next=page.next)
 
 

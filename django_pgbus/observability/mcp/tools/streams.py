@@ -8,6 +8,8 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import contents, inputs, stream_words, words
 from django_pgbus.observability.mcp.words import Refused
 from django_pgbus.queues.stats import Count
@@ -15,8 +17,6 @@ from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import Failed, GroupState, LeaseState, StreamState
 from django_pgbus.tasks.sensitive import masked_entry_key
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation
 
 MOST_OF_EACH: Final = 20  # leases and failed entries of one stream
 
@@ -127,7 +127,7 @@ def pgbus_streams(
 ) -> Streams:
     """Tell the streams: head, entries and age of each log, and of each consumer group how far it lags and what holds it."""
     found = stats.overview(min(limit + 1, stats.MOST_STREAMS), text)
-    situation = waiting.situation()
+    situation = job_status.situation()
     return Streams(streams=[_stream(stream, situation) for stream in found[:limit]], more=len(found) > limit)
 
 
@@ -140,7 +140,7 @@ def pgbus_stream(
     stream = stats.named(name)
     if stream is None:
         raise Refused("There is no stream of this name. pgbus_streams lists those there are.")
-    situation = waiting.situation()
+    situation = job_status.situation()
     names = {group.id: group for group in stream.groups}
     tell = contents.may_tell(include_payload)
     return StreamDetails(

@@ -8,6 +8,8 @@ from datetime import datetime
 from typing import Final
 
 from django_pgbus.concurrency import stats as concurrency_stats
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import contents, inputs, presses, words
 from django_pgbus.observability.mcp.contents import Code
 from django_pgbus.observability.mcp.presses import Press
@@ -21,8 +23,6 @@ from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.stats import JobDetails
 from django_pgbus.uniqueness import stats as uniqueness_stats
-from django_pgbus.worker import waiting
-from django_pgbus.worker.waiting import Situation
 
 WAITS: Final = {"ready", "delayed", "parked"}
 
@@ -132,7 +132,7 @@ def _asked(job: JobDetails) -> Asked:
     return Asked(
         job=job,
         code=contents.code_of(job),
-        now=waiting.situation(),
+        now=job_status.situation(),
         bound=bound,
         ahead=ahead,
         lock=None if lock is None else lock_of(lock, waiting_for.get(lock.key, Count(0))),

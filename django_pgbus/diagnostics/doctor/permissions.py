@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from django_pgbus.worker import doctor_server_sql as sql
-from django_pgbus.worker.findings import Finding, Findings, Grade
+from django_pgbus.diagnostics.doctor import catalog_sql as sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
 # Open to everybody by default, but a hardened server may have revoked them.
 FUNCTIONS: Final = (

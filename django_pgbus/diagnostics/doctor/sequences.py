@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from django_pgbus.worker import doctor_server_sql as sql
+from django_pgbus.diagnostics.doctor import catalog_sql as sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.worker import sequences
-from django_pgbus.worker.findings import Finding, Findings, Grade
 
 IDS: Final = "pgbus_task_id"
 POSITIONS: Final = "pgbus_position"

@@ -13,47 +13,47 @@ from typing import Final
 from django.db import DatabaseError, connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
-from django_pgbus.worker import (
-    doctor_permissions,
-    doctor_project,
-    doctor_schedules,
-    doctor_schema,
-    doctor_sequences,
-    doctor_server,
-    doctor_settings,
-    doctor_streams,
-    doctor_vacuum,
-    doctor_work,
+from django_pgbus.diagnostics.doctor import (
+    permissions,
+    project,
+    schedules,
+    schema,
+    sequences,
+    server,
+    settings,
+    vacuum,
+    workload,
 )
-from django_pgbus.worker.findings import Finding, Findings, Grade, Look
+from django_pgbus.diagnostics.doctor import streams as doctor_streams
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade, Look
+from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
 
 LOOK_TAKES: Final = 5.0  # seconds that a statement may take
 
 LOOKS: Final[dict[str, Look]] = {
-    "database": doctor_server.server,
-    "settings": doctor_settings.look,
-    "schema": doctor_schema.migrations,
-    "tables": doctor_schema.tables,
-    "sequences": doctor_sequences.look,
-    "permissions": doctor_permissions.look,
-    "notifications": doctor_server.notifications,
-    "connections": doctor_server.room,
-    "workers": doctor_work.workers,
-    "queues": doctor_work.queues,
-    "tasks": doctor_work.tasks,
-    "events": doctor_work.events,
-    "schedules": doctor_schedules.look,
+    "database": server.server,
+    "settings": settings.look,
+    "schema": schema.migrations,
+    "tables": schema.tables,
+    "sequences": sequences.look,
+    "permissions": permissions.look,
+    "notifications": server.notifications,
+    "connections": server.room,
+    "workers": workload.workers,
+    "queues": workload.queues,
+    "tasks": workload.tasks,
+    "events": workload.events,
+    "schedules": schedules.look,
     "streams": doctor_streams.look,
-    "autovacuum": doctor_vacuum.tables,
-    "transactions": doctor_vacuum.transactions,
+    "autovacuum": vacuum.tables,
+    "transactions": vacuum.transactions,
 }
 
 
 def examine() -> Findings:
     """Yield what is found, one look after the other."""
-    yield from _look("configuration", doctor_project.configuration)
-    yield from _look("routing", doctor_project.routing)
+    yield from _look("configuration", project.configuration)
+    yield from _look("routing", project.routing)
     alias = database()
     before = connections[alias]
     connection = own_connection("doctor")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from django_pgbus.worker import doctor_sql as sql
-from django_pgbus.worker.findings import Finding, Findings, Grade
+from django_pgbus.diagnostics.doctor import sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
 OLD: Final = 300.0  # seconds that a transaction or a snapshot may last
 FAR_BEHIND: Final = 1_000_000  # transactions that a holder of unknown age may hold back

@@ -10,12 +10,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from django_pgbus.diagnostics.doctor import sql
+from django_pgbus.diagnostics.doctor.vacuum import MANY_DEAD, OLD
 from django_pgbus.postgres import stats
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.stats import QueueStats
 from django_pgbus.tasks.runnable import kind_of, load_path
-from django_pgbus.worker import doctor_sql
-from django_pgbus.worker.doctor_vacuum import MANY_DEAD, OLD
 from django_pgbus.worker.stats import Health, WorkerStats, serving
 
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
@@ -89,7 +89,7 @@ def held(seconds: float = HELD_LONG) -> list[Held]:
             seconds=row.seconds,
             holds_snapshot=row.holds_snapshot,
         )
-        for row in doctor_sql.TRANSACTIONS.rows()
+        for row in sql.TRANSACTIONS.rows()
         if row.kind in {"session", "prepared transaction"} and row.seconds > seconds
     ]
 
@@ -97,7 +97,7 @@ def held(seconds: float = HELD_LONG) -> list[Held]:
 def unknown_tasks(looked_at: int = LOOKED_AT) -> list[str]:
     """Return the paths among the oldest that wait which this code cannot import; asks once."""
     unknown = []
-    for row in doctor_sql.TASKS.rows(rows=looked_at)[:MOST_PATHS]:
+    for row in sql.TASKS.rows(rows=looked_at)[:MOST_PATHS]:
         try:
             load_path(row.task, kind_of(row.topic))
         except (Exception, SystemExit):  # whatever a module raises when it is imported

@@ -10,12 +10,12 @@ from typing import Any, Final
 from django.db import connections
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.diagnostics.doctor import catalog_sql as sql
+from django_pgbus.diagnostics.doctor import sql as doctor_sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_WAIT, Listener
 from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.schedules.registry import registry
-from django_pgbus.worker import doctor_server_sql as sql
-from django_pgbus.worker import doctor_sql
-from django_pgbus.worker.findings import Finding, Findings, Grade
 
 NEWEST_POSTGRES: Final = 18  # that the tests run with; the oldest is a system check
 CLOCK_OFF: Final = 2.0  # seconds

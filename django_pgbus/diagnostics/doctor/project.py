@@ -12,8 +12,8 @@ from django.core.checks import CheckMessage
 from django.db import connections, router
 
 from django_pgbus.conf import database, get_settings
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.schedules import registry
-from django_pgbus.worker.findings import Finding, Findings, Grade
 
 WORSE_HERE: Final = {"pgbus.W010"}  # missing migrations must not keep `migrate` from running, but a worker
 APP_LABEL: Final = "pgbus"

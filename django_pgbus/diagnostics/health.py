@@ -17,13 +17,13 @@ from django.db import DatabaseError, transaction
 
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.conf import database
+from django_pgbus.diagnostics import problems
 from django_pgbus.events import stats as event_stats
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, QueueStats, Totals
 from django_pgbus.streams import stats as stream_stats
-from django_pgbus.worker import hindrances
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import WorkerStats
 
@@ -92,7 +92,7 @@ def verdict() -> Verdict:
         found += _of_subscriptions({one.queue for one in subscribed}, queues or (), workers)
     if alarms is not None:
         found += _of_streams(alarms.refusing, alarms.paused, alarms.dead)
-    if oldest is not None and oldest > hindrances.HELD_LONG:
+    if oldest is not None and oldest > problems.HELD_LONG:
         found.append(_degraded(f"A transaction has been open for {age(oldest)}: it keeps vacuum from cleaning up."))
     worst = [reason.text for reason in found if reason.status is Status.STALLED]
     others = [reason.text for reason in found if reason.status is Status.DEGRADED]
@@ -141,10 +141,10 @@ def _look(found: list[Reason], subject: str, look: Callable[[], T]) -> T | None:
 
 
 def _of_workers(workers: Sequence[WorkerStats]) -> Reasons:
-    if silent := hindrances.silent(workers):
+    if silent := problems.silent(workers):
         since = age(min(worker.silent_for for worker in silent))
         yield _degraded(f"{many(len(silent), 'worker')} fell silent, the last one {since} ago: {_names(silent)}.")
-    if deaf := hindrances.deaf(workers):
+    if deaf := problems.deaf(workers):
         hears = "hears no notifications and only polls" if len(deaf) == 1 else "hear no notifications and only poll"
         yield _degraded(f"{many(len(deaf), 'worker')} {hears}: {_names(deaf)}.")
     taking = [worker for worker in workers if worker.takes_jobs]
@@ -156,11 +156,11 @@ def _of_queues(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> 
     totals = queue_stats.totals(queues)
     if dead := totals.dead:
         yield _degraded(f"{many(dead, 'dead letter')} {'waits' if dead == Count(1) else 'wait'} for a person.")
-    for queue in hindrances.held_up(queues):
+    for queue in problems.held_up(queues):
         by = f" by {queue.paused_by}" if queue.paused_by else ""
         yield _degraded(f"Queue {queue.name} is paused{by}: {_what_waits(queue)}.")
     waiting = [queue for queue in queues if not queue.paused and (queue.ready or _is_overdue(queue))]
-    if hindrances.nobody(workers):
+    if problems.nobody(workers):
         if waiting:
             names = _listed([queue.name for queue in waiting])
             for_how_long = "" if totals.oldest_ready is None else f", the oldest for {age(totals.oldest_ready)}"
@@ -168,7 +168,7 @@ def _of_queues(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> 
         else:
             yield _degraded("No worker takes jobs: whatever is enqueued waits.")
         return
-    unserved = {queue.name for queue in hindrances.unserved(waiting, workers)}
+    unserved = {queue.name for queue in problems.unserved(waiting, workers)}
     for queue in waiting:
         if queue.name in unserved:
             yield _degraded(f"No running worker serves queue {queue.name}: {_what_waits(queue)}.")
@@ -192,10 +192,10 @@ def _of_queue(queue: QueueStats, serving: Sequence[WorkerStats]) -> Reasons:
 
 
 def _of_subscriptions(subscribed: set[str], queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Reasons:
-    if hindrances.nobody(workers):
+    if problems.nobody(workers):
         return  # said already
     said = {queue.name for queue in queues if queue.ready}
-    if unserved := hindrances.unheard(subscribed - said, workers):
+    if unserved := problems.unheard(subscribed - said, workers):
         yield _degraded(f"Handlers are subscribed, and no running worker serves their queue: {_listed(unserved)}.")
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from django_pgbus.diagnostics.doctor import sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Grade
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.streams import groups, logs, logs_sql, partitions, stats
 from django_pgbus.streams import sql as streams_sql
@@ -12,8 +14,6 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, StreamState, Writer
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.discovery import autodiscover
-from django_pgbus.worker import doctor_sql as sql
-from django_pgbus.worker.findings import Finding, Grade
 
 MOST: Final = 200  # streams
 LATE: Final = 300.0  # seconds that an entry may wait

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from django_pgbus.worker import doctor_server_sql as sql
-from django_pgbus.worker.findings import Finding, Findings, Grade
+from django_pgbus.diagnostics.doctor import catalog_sql as sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

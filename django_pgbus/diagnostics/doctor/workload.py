@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from typing import Final
 
 import django_pgbus
+from django_pgbus.diagnostics.doctor import sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.events import subscriptions
 from django_pgbus.tasks.runnable import kind_of, load_path
-from django_pgbus.worker import doctor_sql as sql
-from django_pgbus.worker.findings import Finding, Findings, Grade
 from django_pgbus.worker.plan import Capsule, parse_queues
 
 BACKLOG_COUNTED: Final = 10_000

@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Final
 
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.schedules import registry, stats, store
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.worker.findings import Finding, Findings, Grade
 
 SUBJECT: Final = "schedules"
 MAX_LATENESS: Final = timedelta(seconds=60)

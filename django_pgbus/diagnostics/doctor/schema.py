@@ -13,9 +13,9 @@ from django.db import connections, models
 from django.db.migrations.loader import MigrationLoader
 
 from django_pgbus.conf import database
-from django_pgbus.worker import doctor_server_sql as sql
-from django_pgbus.worker.doctor_project import APP_LABEL, checked
-from django_pgbus.worker.findings import Finding, Findings, Grade
+from django_pgbus.diagnostics.doctor import catalog_sql as sql
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
+from django_pgbus.diagnostics.doctor.project import APP_LABEL, checked
 
 # What migrations make by SQL of their own, of which no model knows; a test reads the migrations.
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}

@@ -1,0 +1,1 @@
+"""The checks of `pgbus_doctor`. `checklist.py` lists and runs them."""
