@@ -10,7 +10,7 @@ from typing import Any
 
 from django.db import connections
 
-from django_pgbus.worker.plan import ProcessPlan, parse_queues
+from django_pgbus.worker.config import ProcessPlan, parse_queues
 from django_pgbus.worker.process import Process
 from django_pgbus.worker.shutdown import Demands, Level
 

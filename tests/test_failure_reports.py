@@ -16,8 +16,8 @@ from sentry_sdk.integrations.logging import LoggingIntegration
 from django_pgbus import Batch, Stream, __version__, publish
 from django_pgbus.tasks.compat import task_signals
 from django_pgbus.testing import deliver_published, run_enqueued
+from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import announce_start, log_to_stderr
-from django_pgbus.worker.plan import make_plan
 from tests.docs.test_tracing import Kept, sent
 from tests.line import COMMITTED
 from tests.observability import secretive

@@ -21,7 +21,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
 from django_pgbus.worker import stats
-from django_pgbus.worker.plan import parse_queues
+from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import WorkerStats
 
 Text = str | Promise

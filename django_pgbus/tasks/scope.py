@@ -1,7 +1,7 @@
 """
 The scope of a job: the programs, statements and helper threads that it started, so that they can be stopped with it.
 
-`worker/interception.py` fills the scopes. A sync job gets one only when it first needs it. Outside a worker there are
+`worker/isolation/interception.py` fills the scopes. A sync job gets one only when it first needs it. Outside a worker there are
 no scopes, and the functions of this module do nothing.
 """
 
@@ -38,7 +38,7 @@ class Scope:
         self.programs: dict[int, float] = {}
         self.statements: dict[Any, object] = {}  # by session, a token for the statement that is being waited for
         self.cancelling = threading.Lock()  # held during a cancel request, which must not hit a later statement
-        self.set_aside: dict[threading.Thread, dict[str, Any]] = {}  # see worker/helper_threads.py
+        self.set_aside: dict[threading.Thread, dict[str, Any]] = {}  # see worker/isolation/helper_threads.py
         self.connections: list[Any] = []  # opened in an event loop
         self.tenants: dict[str, Any] = {}
         self.stoppable = False

@@ -30,7 +30,7 @@ class Held(Protocol):
 
 
 class Limits(Protocol):
-    """Where the supervisor reads the hard limits; see `worker/vitals.py`."""
+    """Where the supervisor reads the hard limits; see `worker/ipc/vitals.py`."""
 
     def publish(self, key: object, held: object, due_at: float) -> None:
         """Write the hard limit of a run that begins in this thread."""

@@ -24,7 +24,7 @@ from django_pgbus.tasks.runnable import kind_of
 from django_pgbus.testing import sql
 from django_pgbus.testing.inline import run_all
 from django_pgbus.testing.words import times_of
-from django_pgbus.worker.plan import Capsule
+from django_pgbus.worker.config import Capsule
 
 SHOWN: Final = 10
 

@@ -25,7 +25,7 @@ from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.tasks.executor import Executor, Outcome, Run
 from django_pgbus.tasks.watch import Watch
 from django_pgbus.testing import sql
-from django_pgbus.worker.plan import Capsule
+from django_pgbus.worker.config import Capsule
 
 T = TypeVar("T")
 MOST_BATCHES: Final = 1000

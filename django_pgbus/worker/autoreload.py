@@ -16,10 +16,10 @@ from typing import Final
 from django.utils import autoreload
 from django.utils.module_loading import import_string
 
-from django_pgbus.worker.child import MAIN
+from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.console import log_to_stderr
-from django_pgbus.worker.plan import WorkerPlan
 from django_pgbus.worker.shutdown import Level, demands
+from django_pgbus.worker.supervisor.child import MAIN
 
 SECONDS: Final = 3.0
 

@@ -18,7 +18,7 @@ from django.db import connections
 
 from django_pgbus import __version__, signals
 from django_pgbus.tasks import sentry
-from django_pgbus.worker.plan import WorkerPlan
+from django_pgbus.worker.config import WorkerPlan
 
 FLUSH_SECONDS: Final = 2.0
 LEVELS: Final = {0: logging.WARNING, 1: logging.INFO, 2: logging.DEBUG, 3: logging.DEBUG}  # by --verbosity

@@ -28,26 +28,26 @@ from django_pgbus.tasks.executor import Executor, Outcome
 from django_pgbus.tasks.outcomes import PutOff
 from django_pgbus.tasks.watch import Held as Leased
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.board import Board, places_for
-from django_pgbus.worker.capsule import Capsule
-from django_pgbus.worker.completer import Completer
+from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now
-from django_pgbus.worker.consumer import Consumer
-from django_pgbus.worker.deadlines import Deadlines
-from django_pgbus.worker.dispatcher import Dispatcher
-from django_pgbus.worker.endings import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
-from django_pgbus.worker.follower import Follower
-from django_pgbus.worker.heart import Heart
-from django_pgbus.worker.listener import Listener
-from django_pgbus.worker.loop import Loop
-from django_pgbus.worker.orphan import watch_supervisor
-from django_pgbus.worker.outage import Outage
-from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.ipc.parent_watch import watch_supervisor
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.ipc.reports import Reports
+from django_pgbus.worker.ipc.scoreboard import Board, places_for
+from django_pgbus.worker.loops.base import Loop
+from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.loops.deadlines import Deadlines
+from django_pgbus.worker.loops.dispatcher import Dispatcher
+from django_pgbus.worker.loops.fetch import Consumer
+from django_pgbus.worker.loops.heartbeat import Heart
+from django_pgbus.worker.loops.listener import Listener
+from django_pgbus.worker.loops.outage import Outage
+from django_pgbus.worker.loops.scheduler import Scheduler
+from django_pgbus.worker.loops.streams import Follower
+from django_pgbus.worker.pools.queue_group import Capsule
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
-from django_pgbus.worker.reporting import Reporter
-from django_pgbus.worker.reports import Reports
-from django_pgbus.worker.scheduler import Scheduler
 from django_pgbus.worker.shutdown import Demands, Level, demands
+from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
 
 CHECK: Final = 1.0  # seconds between looks at recycling
 BURST_CHECK: Final = 0.05

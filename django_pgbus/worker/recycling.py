@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.config import ProcessPlan
 
 SPREAD: Final = 0.1  # processes that start together do not all end together
 

@@ -11,13 +11,13 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, OperationalError
 
 from django_pgbus.postgres.retrying import is_refusal
-from django_pgbus.worker import autoreload, console, project, under_test
-from django_pgbus.worker.health import HealthServer
-from django_pgbus.worker.plan import WorkerPlan
-from django_pgbus.worker.readiness import missing_privileges, wait_for_migrations
+from django_pgbus.worker import autoreload, console, django_setup, under_test
+from django_pgbus.worker.config import WorkerPlan
+from django_pgbus.worker.migration_wait import missing_privileges, wait_for_migrations
 from django_pgbus.worker.shutdown import Demands, Level, demands
-from django_pgbus.worker.starts import Starts
-from django_pgbus.worker.supervisor import Supervisor
+from django_pgbus.worker.supervisor.http_health import HealthServer
+from django_pgbus.worker.supervisor.start_failures import Starts
+from django_pgbus.worker.supervisor.supervisor import Supervisor
 
 
 class CannotStart(Exception):
@@ -33,7 +33,7 @@ def work(plan: WorkerPlan) -> int:
     try:
         if plan.process.reload and under_test.adopt_test_databases():
             under_test.forbid(under_test.real_aliases())
-        described = None if plan.process.reload else project.describe(from_command_line=plan.from_command_line)
+        described = None if plan.process.reload else django_setup.describe(from_command_line=plan.from_command_line)
     except ImproperlyConfigured as error:
         raise CannotStart(str(error)) from error
     console.announce_start(plan)

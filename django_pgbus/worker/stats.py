@@ -11,7 +11,7 @@ from typing import Final
 from uuid import UUID
 
 from django_pgbus.worker import stats_sql
-from django_pgbus.worker.plan import Capsule, parse_queues
+from django_pgbus.worker.config import Capsule, parse_queues
 
 MOST_WORKERS: Final = 1_000
 

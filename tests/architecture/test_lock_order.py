@@ -31,7 +31,7 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.line import Line
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.sweeps import SWEEPS
+from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.constrained import alone, enqueue, make_parked_due, one, silence, unique_and_one, unique_or_error
 from tests.eventful import claim_events, publish_once

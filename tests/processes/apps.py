@@ -16,6 +16,6 @@ class ProcessesConfig(AppConfig):
 
             watch.HARD_MARGIN = settings.HARD_MARGIN
         if getattr(settings, "SWEEP_EVERY", None) is not None:
-            from django_pgbus.worker import sweeps  # before the dispatcher takes them over
+            from django_pgbus.worker.loops import sweeps  # before the dispatcher takes them over
 
             sweeps.SWEEPS = tuple(sweep._replace(interval=settings.SWEEP_EVERY) for sweep in sweeps.SWEEPS)

@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.models import Archived, DeadLetter, Level, Worker
 from django_pgbus.queues import sweeps
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.sweeps import SWEEPS, forget_silent_workers
+from django_pgbus.worker.loops.sweeps import SWEEPS, forget_silent_workers
 from tests.line import COMMITTED, claim, claim_one, fail, give_up, put, state, succeed
 from tests.sessions import execute, sessions
 

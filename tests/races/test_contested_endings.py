@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker import completer
+from django_pgbus.worker.loops import completer
 from tests.constrained import enqueue, one
 from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
 from tests.running import a_worker

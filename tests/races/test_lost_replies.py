@@ -20,8 +20,8 @@ from django_pgbus.queues.heartbeat import Held
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.executor import HandBack, Superseded
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff, Success
-from django_pgbus.worker.completer import Completer
-from django_pgbus.worker.reporting import Reporter
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.loops.completer import Completer
 from tests.insights.rows import NUMBERS
 from tests.line import (
     COMMITTED,

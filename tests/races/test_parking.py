@@ -18,7 +18,7 @@ from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, Uniq
 from django_pgbus.tasks import entrance, lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.tasks.sweeps import GoOn, SlotReaper
-from django_pgbus.worker.sweeps import SWEEPS
+from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests import constrained
 from tests.constrained import (
     alone,

@@ -12,7 +12,7 @@ from django.db import OperationalError, transaction
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.consumer import Consumer
+from django_pgbus.worker.loops.fetch import Consumer
 from tests import jobs
 from tests.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
 from tests.line import COMMITTED, claim, lapse, put, release, state, succeed

@@ -14,7 +14,7 @@ from django.db import OperationalError, connection, transaction
 from django_pgbus import Stream
 from django_pgbus.streams import keys, leases, partitions
 from django_pgbus.streams.log_statement import log_table
-from django_pgbus.worker.follower import Follower
+from django_pgbus.worker.loops.streams import Follower
 from tests.line import COMMITTED
 from tests.races.guards import fails_if
 from tests.sessions import execute, sessions, until

@@ -14,8 +14,8 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.follower import Follower
-from django_pgbus.worker.lane import Lane
+from django_pgbus.worker.loops.group_runner import Lane
+from django_pgbus.worker.loops.streams import Follower
 from tests.running import a_plan
 from tests.sessions import Session, execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream

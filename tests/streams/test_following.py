@@ -24,7 +24,7 @@ from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Me
 from django_pgbus.queues import wake
 from django_pgbus.streams import exceptions, groups, logs
 from django_pgbus.tasks import runnable
-from django_pgbus.worker import follower
+from django_pgbus.worker.loops import streams as loop_streams
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401
 from tests.running import a_plan, a_worker, run_burst
@@ -934,10 +934,10 @@ def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
     def searched(*args, **kwargs):
         found = search(*args, **kwargs)
         positions.extend(alone.position for alone in found)
-        monkeypatch.setattr(follower, "SLOW_SEARCH", 0.0 if found else float("inf"))
+        monkeypatch.setattr(loop_streams, "SLOW_SEARCH", 0.0 if found else float("inf"))
         return found
 
-    monkeypatch.setattr(follower, "SEARCH_RESTS", mock.MagicMock(__mul__=lambda self, took: seconds))
+    monkeypatch.setattr(loop_streams, "SEARCH_RESTS", mock.MagicMock(__mul__=lambda self, took: seconds))
     monkeypatch.setattr(exceptions, "claim", searched)
     return positions
 
@@ -966,7 +966,7 @@ def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monke
 
 
 def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkeypatch):
-    entries = 2 * follower.ALONE + 5
+    entries = 2 * loop_streams.ALONE + 5
     a_stream(entries=entries)
     done = failing_at_first(entries)
     after_a_find_the_search_rests(monkeypatch, 3600)
@@ -980,21 +980,21 @@ def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkey
     monkeypatch.setattr(exceptions, "claim", searched)
     with a_worker(**FOLLOW):
         until(lambda: len(done) == entries)
-    assert began_at == [0, follower.ALONE, 2 * follower.ALONE]
+    assert began_at == [0, loop_streams.ALONE, 2 * loop_streams.ALONE]
 
 
 def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkeypatch):
     """The last search had found that all that is due waits for its key; that says nothing of what has failed since."""
     a_stream(entries=1)
     done = failing_at_first(1)
-    write = follower.Follower._write
+    write = loop_streams.Follower._write
 
     def after_a_slow_search_in_vain(self, lane, ended):
         lane.waits_for_keys, lane.searches_at = True, time.monotonic() + 0.5
         write(self, lane, ended)
         self._next_look = 0.0
 
-    monkeypatch.setattr(follower.Follower, "_write", after_a_slow_search_in_vain)
+    monkeypatch.setattr(loop_streams.Follower, "_write", after_a_slow_search_in_vain)
     follow()
     assert done == [1]
 
@@ -1400,10 +1400,10 @@ def searching(monkeypatch):
     """A follower, its one lane, and a clock by which a search for entries on their own takes a minute and finds none."""
     a_stream()
     now = [1000.0]
-    monkeypatch.setattr(follower, "time", mock.Mock(monotonic=lambda: now[0]))
+    monkeypatch.setattr(loop_streams, "time", mock.Mock(monotonic=lambda: now[0]))
     monkeypatch.setattr(exceptions, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
     calls = dict.fromkeys(["watch", "armed", "told", "lost"], mock.Mock())
-    one = follower.Follower(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
+    one = loop_streams.Follower(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
     one._find_groups()
     return one, one._lanes[0], now
 
@@ -1411,7 +1411,7 @@ def searching(monkeypatch):
 def test_a_search_that_has_waited_for_a_lock_does_not_rest_for_ten_times_as_long(searching):
     one, lane, now = searching
     one._claim_alone(lane)
-    assert 0 < lane.searches_at - now[0] <= follower.LONGEST_SEARCH_REST
+    assert 0 < lane.searches_at - now[0] <= loop_streams.LONGEST_SEARCH_REST
 
 
 def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searching):

@@ -15,7 +15,7 @@ from django_pgbus.models import EntryException, Message, StreamLog
 from django_pgbus.streams import groups, handling, leases, logs
 from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.streams.leases import Failure
-from django_pgbus.worker.follower import HUNT_PAUSE
+from django_pgbus.worker.loops.streams import HUNT_PAUSE
 from tests.line import long_up  # noqa: F401
 from tests.races.test_ranges import Calm
 from tests.running import a_worker, run_burst

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from django_pgbus.worker.board import Board, places_for
+from django_pgbus.worker.ipc.scoreboard import Board, places_for
 
 
 def write_and_wait(board: Board) -> None:

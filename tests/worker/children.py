@@ -11,9 +11,9 @@ import time
 import uuid
 from pathlib import Path
 
-from django_pgbus.worker.orphan import watch_supervisor
-from django_pgbus.worker.plan import ProcessPlan
-from django_pgbus.worker.reports import Reports
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.ipc.parent_watch import watch_supervisor
+from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.shutdown import Demands, Level
 
 RUNNING = ("state", {"state": "running"})

@@ -14,9 +14,9 @@ from django.db import OperationalError, connection, connections, transaction
 from django_pgbus import task
 from django_pgbus.postgres import answers, is_connection_loss
 from django_pgbus.postgres.own_connection import close, own_connection
-from django_pgbus.worker import connected, listener
-from django_pgbus.worker.endings import Ending
-from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairs
+from django_pgbus.worker.loops import connected, listener
+from django_pgbus.worker.supervisor.exit_codes import Ending
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
 from tests.line import COMMITTED
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until

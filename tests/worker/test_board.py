@@ -15,8 +15,8 @@ from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
-from django_pgbus.worker.board import Board, places_for
-from django_pgbus.worker.ledger import Holding, Ledger
+from django_pgbus.worker.ipc.scoreboard import Board, places_for
+from django_pgbus.worker.supervisor.child_state import Holding, Ledger
 from tests import jobs
 from tests.worker.board_child import write_and_wait
 

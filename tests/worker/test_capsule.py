@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.worker import capsule as capsule_module
-from django_pgbus.worker.capsule import BUFFER_STALE, Capsule
+from django_pgbus.worker.pools import queue_group as capsule_module
+from django_pgbus.worker.pools.queue_group import BUFFER_STALE, Capsule
 from tests.running import a_plan
 
 

@@ -17,7 +17,7 @@ from django.db import OperationalError, connections
 from django.test import override_settings
 
 from django_pgbus import conf, signals
-from django_pgbus.worker import autoreload, readiness, run
+from django_pgbus.worker import autoreload, migration_wait, run
 from django_pgbus.worker.shutdown import Demands, Level
 from tests.sessions import execute, until
 
@@ -208,40 +208,40 @@ def missing(monkeypatch, *answers):
             raise answer
         return answer
 
-    monkeypatch.setattr(readiness, "missing_migrations", look)
-    monkeypatch.setattr(readiness, "LOOK_EVERY", 0.01)
+    monkeypatch.setattr(migration_wait, "missing_migrations", look)
+    monkeypatch.setattr(migration_wait, "LOOK_EVERY", 0.01)
 
 
 def test_migrations_are_waited_for_and_said_once(monkeypatch, wishes, said):
     missing(monkeypatch, ["pgbus.0001_initial", "shop.0002_x"], ["shop.0002_x"], [])
 
-    assert readiness.wait_for_migrations(wishes) == []
+    assert migration_wait.wait_for_migrations(wishes) == []
     assert [s["missing"] for s in said] == [["pgbus.0001_initial"]]
 
 
 def test_only_our_own_missing_migrations_are_a_reason_not_to_start(monkeypatch, wishes, said):
     missing(monkeypatch, ["pgbus.0001_initial", "shop.0002_x"])
 
-    assert readiness.wait_for_migrations(wishes, seconds=0.05) == ["pgbus.0001_initial"]
+    assert migration_wait.wait_for_migrations(wishes, seconds=0.05) == ["pgbus.0001_initial"]
     assert len(said) == 1
 
 
 def test_a_database_that_is_not_there_yet_is_waited_for(monkeypatch, wishes, said):
     missing(monkeypatch, OperationalError("starting up"), OperationalError("starting up"), [])
-    assert readiness.wait_for_migrations(wishes) == []
+    assert migration_wait.wait_for_migrations(wishes) == []
     assert [s["part"] for s in said] == ["supervisor"]
 
     missing(monkeypatch, OperationalError("no such host"))
     with pytest.raises(OperationalError, match="no such host"):
-        readiness.wait_for_migrations(wishes, seconds=0.05)
+        migration_wait.wait_for_migrations(wishes, seconds=0.05)
 
 
 def test_a_stop_is_obeyed_while_migrations_are_waited_for(monkeypatch, wishes, said):
     missing(monkeypatch, ["pgbus.0001_initial"])
-    monkeypatch.setattr(readiness, "LOOK_EVERY", 60)
+    monkeypatch.setattr(migration_wait, "LOOK_EVERY", 60)
     signals.migrations_awaited.connect(stop := lambda **kwargs: wishes.ask(Level.DRAIN))
     began = time.monotonic()
-    assert readiness.wait_for_migrations(wishes) == []
+    assert migration_wait.wait_for_migrations(wishes) == []
     assert time.monotonic() - began < 10
     del stop
 
@@ -251,7 +251,7 @@ def test_a_stop_is_obeyed_while_migrations_are_waited_for(monkeypatch, wishes, s
 def test_the_test_database_has_all_migrations_and_no_connection_is_left_over():
     before = connections["default"]
 
-    assert readiness.missing_migrations() == []
+    assert migration_wait.missing_migrations() == []
     assert connections["default"] is before
     # A backend is listed until it has ended, a moment after its client has left.
     until(lambda: execute("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbus start'") == [(0,)])

@@ -15,10 +15,10 @@ from django_pgbus.queues import queue
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker import consumer as consumer_module
-from django_pgbus.worker.capsule import Capsule
-from django_pgbus.worker.consumer import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, HUNT_PAUSE_AT_WORK, Consumer
-from django_pgbus.worker.reporting import Reporter
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.loops import fetch as consumer_module
+from django_pgbus.worker.loops.fetch import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, HUNT_PAUSE_AT_WORK, Consumer
+from django_pgbus.worker.pools.queue_group import Capsule
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
 from tests.running import a_plan
 from tests.sessions import execute, sessions

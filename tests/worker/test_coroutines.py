@@ -16,8 +16,8 @@ from django_pgbus.tasks.compat import task_finished, task_started
 from django_pgbus.tasks.executor import Executor, HandBack, Success
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.capsule import Capsule
 from django_pgbus.worker.pools.coroutines import CoroutinePool
+from django_pgbus.worker.pools.queue_group import Capsule
 from tests.processes.harness import until
 from tests.running import a_plan
 

@@ -14,12 +14,12 @@ from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.models import RunCount
 from django_pgbus.tasks.executor import Done, HandBack, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
-from django_pgbus.worker import counting
-from django_pgbus.worker.completer import Completer
-from django_pgbus.worker.counting import Counter, verdict_of
-from django_pgbus.worker.endings import Ending
-from django_pgbus.worker.ledger import Holding, TimedOut
-from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairs
+from django_pgbus.worker.loops import counting
+from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.loops.counting import Counter, verdict_of
+from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.exit_codes import Ending
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
 from tests import eventful, jobs
 from tests.insights.rows import NUMBERS, a_delivery
 from tests.line import COMMITTED, claim, claim_one, hand_back, put
@@ -263,7 +263,7 @@ def test_of_two_deliveries_of_a_message_that_end_together_one_has_succeeded():
 
 
 def test_a_process_that_ends_counts_all_its_batches(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.completer.BATCH", 2)
+    monkeypatch.setattr("django_pgbus.worker.loops.completer.BATCH", 2)
     for _ in range(3):
         put()
     settled(*claim())

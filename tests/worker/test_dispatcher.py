@@ -9,9 +9,10 @@ from django.db import connection
 
 from django_pgbus import Batch
 from django_pgbus.postgres import Statement
-from django_pgbus.worker import dispatcher, sql
-from django_pgbus.worker.dispatcher import Dispatcher
-from django_pgbus.worker.sweeps import SWEEPS
+from django_pgbus.worker import sql
+from django_pgbus.worker.loops import dispatcher
+from django_pgbus.worker.loops.dispatcher import Dispatcher
+from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.line import COMMITTED
 from tests.sessions import execute, until
 

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from django_pgbus.worker.endings import Ending, ending
 from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.supervisor.exit_codes import Ending, ending
 
 UNASKED = {"asked": Level.RUN, "killed": False, "leaving": None, "holds": False, "timed_out": False}
 

@@ -10,9 +10,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.worker.health import TURN_TAKES, HealthServer, Status
-from django_pgbus.worker.ledger import Ledger
 from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.supervisor.child_state import Ledger
+from django_pgbus.worker.supervisor.http_health import TURN_TAKES, HealthServer, Status
 
 FINE = Status(not_live=[], not_ready=[], processes=[])
 

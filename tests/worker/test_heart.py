@@ -14,7 +14,7 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
-from django_pgbus.worker.heart import Heart
+from django_pgbus.worker.loops.heartbeat import Heart
 from tests.line import COMMITTED, LEASE, claim, hand_back, leased_for, long_up, put  # noqa: F401
 from tests.running import a_plan
 from tests.sessions import execute, sessions

@@ -10,7 +10,7 @@ from unittest import mock
 import pytest
 from django.db import connection, connections, transaction
 
-from django_pgbus.worker.hygiene import tidy
+from django_pgbus.worker.isolation.cleanup import tidy
 from tests.line import COMMITTED
 
 pytestmark = COMMITTED

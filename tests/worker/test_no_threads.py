@@ -13,9 +13,9 @@ import pytest
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.executor import Executor
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.capsule import Capsule
-from django_pgbus.worker.lane import Job, Lane
+from django_pgbus.worker.loops.group_runner import Job, Lane
 from django_pgbus.worker.pools import threads
+from django_pgbus.worker.pools.queue_group import Capsule
 from tests import jobs
 from tests.line import COMMITTED, claim_one, make_due, state
 from tests.running import a_worker

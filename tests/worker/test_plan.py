@@ -12,7 +12,7 @@ from django.test import override_settings
 from django_pgbus import task
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.worker import options
-from django_pgbus.worker.plan import Capsule, ProcessPlan, WorkerPlan, make_plan, parse_queues
+from django_pgbus.worker.config import Capsule, ProcessPlan, WorkerPlan, make_plan, parse_queues
 from tests.jobs import noop
 
 

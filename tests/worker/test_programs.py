@@ -23,9 +23,9 @@ SUPERVISOR = """
 import ctypes, fcntl, sys, termios
 import django
 django.setup()
-from django_pgbus.worker.plan import Capsule, ProcessPlan, WorkerPlan
+from django_pgbus.worker.config import Capsule, ProcessPlan, WorkerPlan
 from django_pgbus.worker.shutdown import demands
-from django_pgbus.worker.supervisor import Supervisor
+from django_pgbus.worker.supervisor.supervisor import Supervisor
 
 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)

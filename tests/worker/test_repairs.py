@@ -14,9 +14,9 @@ from django_pgbus.queues import sweeps
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql as worker_sql
-from django_pgbus.worker.endings import Ending
-from django_pgbus.worker.ledger import Holding, TimedOut
-from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairs
+from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.exit_codes import Ending
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
 from tests.constrained import enqueue, one, parked
 from tests.jobs import noop
 

@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from django_pgbus.worker.ledger import Holding, Ledger, TimedOut
-from django_pgbus.worker.reports import HEADER, ReportReader, Reports
+from django_pgbus.worker.ipc.reports import HEADER, ReportReader, Reports
+from django_pgbus.worker.supervisor.child_state import Holding, Ledger, TimedOut
 
 
 @pytest.fixture

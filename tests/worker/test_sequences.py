@@ -14,7 +14,7 @@ from django_pgbus.postgres import sequences as one_sequence
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
-from django_pgbus.worker.sweeps import SWEEPS
+from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.line import claim, put, succeed
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, payloads  # noqa: F401

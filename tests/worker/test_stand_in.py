@@ -10,10 +10,10 @@ import pytest
 
 from django_pgbus.queues import proxy_renewals
 from django_pgbus.tasks.watch import HARD_MARGIN, Watch
-from django_pgbus.worker.ledger import Holding, Ledger, TimedOut
-from django_pgbus.worker.reporting import Reporter
-from django_pgbus.worker.stand_in import Prober
-from django_pgbus.worker.vitals import Vitals
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.ipc.vitals import Vitals
+from django_pgbus.worker.supervisor.child_state import Holding, Ledger, TimedOut
+from django_pgbus.worker.supervisor.lease_renewal import Prober
 
 from .test_supervisor import _light_children, eventually, running  # noqa: F401
 

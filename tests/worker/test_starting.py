@@ -17,10 +17,11 @@ from django.test import override_settings
 
 from django_pgbus import signals
 from django_pgbus.postgres.listen import Listener
-from django_pgbus.worker import options, project, readiness, run, starts, under_test
-from django_pgbus.worker.health import HealthServer, Status
-from django_pgbus.worker.ledger import Ledger
+from django_pgbus.worker import django_setup, migration_wait, options, run, under_test
 from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.supervisor import start_failures
+from django_pgbus.worker.supervisor.child_state import Ledger
+from django_pgbus.worker.supervisor.http_health import HealthServer, Status
 from tests.line import COMMITTED
 from tests.sessions import execute
 from tests.worker.test_health import FINE, slot
@@ -28,7 +29,7 @@ from tests.worker.test_health import FINE, slot
 
 @pytest.fixture
 def wishes(monkeypatch):
-    monkeypatch.setattr(readiness, "LOOK_EVERY", 0.01)
+    monkeypatch.setattr(migration_wait, "LOOK_EVERY", 0.01)
     demands = Demands()
     yield demands
     demands.close()
@@ -39,10 +40,10 @@ def wishes(monkeypatch):
 
 def test_migrations_of_other_apps_only_get_a_warning(monkeypatch, wishes):
     looks, warned = [], []
-    monkeypatch.setattr(readiness, "missing_migrations", lambda: looks.append(1) or ["shop.0002_x"])
+    monkeypatch.setattr(migration_wait, "missing_migrations", lambda: looks.append(1) or ["shop.0002_x"])
     signals.migrations_unapplied.connect(receiver := lambda missing, **kwargs: warned.append(missing))
     try:
-        assert readiness.wait_for_migrations(wishes, seconds=1) == []
+        assert migration_wait.wait_for_migrations(wishes, seconds=1) == []
     finally:
         signals.migrations_unapplied.disconnect(receiver)
     assert (looks, warned) == ([1], [["shop.0002_x"]])
@@ -53,23 +54,23 @@ def test_a_broken_migration_of_another_app_does_not_hide_ours(monkeypatch):
     def broken(connection):
         raise NodeNotFoundError("a parent is missing", ("shop", "0001_x"))
 
-    monkeypatch.setattr(readiness, "MigrationExecutor", broken)
-    assert readiness.missing_migrations() == []
-    monkeypatch.setattr(readiness.MigrationRecorder, "applied_migrations", lambda self: {})
-    assert "pgbus.0001_initial" in readiness.missing_migrations()
+    monkeypatch.setattr(migration_wait, "MigrationExecutor", broken)
+    assert migration_wait.missing_migrations() == []
+    monkeypatch.setattr(migration_wait.MigrationRecorder, "applied_migrations", lambda self: {})
+    assert "pgbus.0001_initial" in migration_wait.missing_migrations()
 
 
 @COMMITTED
 @pytest.mark.needs_session("a pooler has refusals of its own")
 @pytest.mark.parametrize("key", ["NAME", "USER"])
 def test_a_refused_login_is_not_waited_for(monkeypatch, wishes, key):
-    looks, real = [], readiness.missing_migrations
-    monkeypatch.setattr(readiness, "missing_migrations", lambda: looks.append(1) or real())
+    looks, real = [], migration_wait.missing_migrations
+    monkeypatch.setattr(migration_wait, "missing_migrations", lambda: looks.append(1) or real())
     with monkeypatch.context() as wrong:
         wrong.setitem(connection.settings_dict, key, "pgbus_nobody")
         with pytest.raises(run.CannotStart, match="pgbus_nobody"):
             run._await_database(wishes)
-    assert len(looks) == readiness.MOST_REFUSALS
+    assert len(looks) == migration_wait.MOST_REFUSALS
 
 
 @pytest.mark.parametrize(
@@ -85,7 +86,7 @@ def test_a_refused_login_is_not_waited_for(monkeypatch, wishes, key):
     ],
 )
 def test_only_a_refusal_ends_the_wait(message, is_refusal):
-    assert readiness.is_refusal(OperationalError(message)) is is_refusal
+    assert migration_wait.is_refusal(OperationalError(message)) is is_refusal
 
 
 @COMMITTED
@@ -112,7 +113,7 @@ def ledger(*, started=False, error=None, away=False):
 
 
 def ends_until_given_up(*ledgers):
-    watch = starts.Starts(lambda: None)
+    watch = start_failures.Starts(lambda: None)
     for count, books in enumerate(ledgers, 1):
         watch.ended("w", books, 1, [])
         if watch.failure:
@@ -121,7 +122,7 @@ def ends_until_given_up(*ledgers):
 
 
 def test_when_failed_starts_end_the_worker():
-    most, broken, healthy = starts.MOST_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
+    most, broken, healthy = start_failures.MOST_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
     assert ends_until_given_up(broken) == 1
     assert ends_until_given_up(*[ledger()] * most) == most
     assert ends_until_given_up(healthy, *[broken] * most) == most + 1
@@ -136,20 +137,20 @@ def test_when_failed_starts_end_the_worker():
 @pytest.mark.django_db
 def test_a_worker_is_refused_inside_the_transaction_of_a_test():
     with pytest.raises(ImproperlyConfigured, match="TransactionTestCase"):
-        project.describe(from_command_line=False)
+        django_setup.describe(from_command_line=False)
 
 
 @pytest.mark.parametrize("setting", ["DATABASE", "LISTEN_DATABASE"])
 def test_a_worker_is_refused_on_an_alias_without_a_test_database(monkeypatch, setting):
     monkeypatch.setitem(connections["other"].settings_dict, "NAME", "real")
     with override_settings(PGBUS={setting: "other"}), pytest.raises(ImproperlyConfigured):
-        project.describe(from_command_line=False)
+        django_setup.describe(from_command_line=False)
 
 
 @COMMITTED
 def test_processes_get_the_test_databases_and_may_use_no_other(monkeypatch):
     monkeypatch.setitem(connections["other"].settings_dict, "NAME", "real")
-    described = project.describe(from_command_line=False)
+    described = django_setup.describe(from_command_line=False)
     assert [(described.databases["default"]["NAME"],)] == execute("SELECT current_database()")
     assert described.forbidden == ("other",)
 

@@ -23,7 +23,7 @@ from django_pgbus.streams import logs
 from django_pgbus.tasks import programs
 from django_pgbus.tasks.executor import Executor, HandBack, Superseded
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.capsule import Capsule
+from django_pgbus.worker.pools.queue_group import Capsule
 from tests.line import COMMITTED
 from tests.running import a_plan, a_worker
 from tests.sessions import PATIENCE, execute, until

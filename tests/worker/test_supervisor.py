@@ -17,11 +17,11 @@ import pytest
 from django.db import OperationalError
 
 from django_pgbus import signals
-from django_pgbus.worker import supervisor as supervisor_module
-from django_pgbus.worker.ledger import Holding, TimedOut
-from django_pgbus.worker.plan import Capsule, WorkerPlan
+from django_pgbus.worker.config import Capsule, WorkerPlan
 from django_pgbus.worker.shutdown import Demands, Level
-from django_pgbus.worker.supervisor import Supervisor
+from django_pgbus.worker.supervisor import supervisor as supervisor_module
+from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 
 from .test_plan import process_plan
@@ -320,7 +320,7 @@ def test_a_stop_does_not_wait_for_a_database_that_does_not_come_back(monkeypatch
 
 
 def test_a_repair_that_fails_for_another_reason_is_given_up_and_blocks_no_other(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.repairs.LONGEST_BACKOFF", 0.01)
+    monkeypatch.setattr("django_pgbus.worker.supervisor.recovery.LONGEST_BACKOFF", 0.01)
     given_up = []
 
     def receiver(**said):
@@ -450,9 +450,9 @@ def script(tmp_path, main, argument, before="", then=""):
     import django
     django.setup()
     from django_pgbus import signals
-    from django_pgbus.worker.plan import Capsule, WorkerPlan
+    from django_pgbus.worker.config import Capsule, WorkerPlan
     from django_pgbus.worker.shutdown import demands
-    from django_pgbus.worker.supervisor import Supervisor
+    from django_pgbus.worker.supervisor.supervisor import Supervisor
     from tests.worker.test_plan import process_plan
     from tests.worker.test_supervisor import Recorder
 

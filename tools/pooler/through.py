@@ -97,7 +97,7 @@ def test_a_worker_leaves_nothing_behind_on_the_sessions_of_the_pool():
 @pytest.mark.skipif(LISTEN != "none", reason="its own sessions go past the pooler")
 def test_it_would_leave_its_settings_behind_if_they_did_not_travel(monkeypatch):
     monkeypatch.setattr("django_pgbus.postgres.own_connection.carrier_of", lambda connection: None)
-    monkeypatch.setattr("django_pgbus.worker.connected.prepare_statements", lambda connection: None)
+    monkeypatch.setattr("django_pgbus.worker.loops.connected.prepare_statements", lambda connection: None)
     work_through_it()
     found = traces()
     assert any(found.values())

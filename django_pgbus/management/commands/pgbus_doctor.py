@@ -11,7 +11,7 @@ import django_pgbus
 from django_pgbus.diagnostics.doctor.checklist import examine
 from django_pgbus.diagnostics.doctor.findings import Finding, Grade, as_document, worst
 from django_pgbus.diagnostics.doctor.streams import CannotRepair, repair_cursor
-from django_pgbus.worker.other_database import use_database
+from django_pgbus.worker.database_override import use_database
 
 
 class Command(BaseCommand):

@@ -10,10 +10,10 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from django_pgbus.worker import options as types
+from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import LEVELS, log_to_stderr
-from django_pgbus.worker.other_database import use_database
-from django_pgbus.worker.plan import make_plan
-from django_pgbus.worker.project import leave_entry_point
+from django_pgbus.worker.database_override import use_database
+from django_pgbus.worker.django_setup import leave_entry_point
 from django_pgbus.worker.run import CannotStart, work
 
 

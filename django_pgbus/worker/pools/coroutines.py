@@ -18,8 +18,8 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import sync_calls
 from django_pgbus.tasks.executor import announce
 from django_pgbus.tasks.scope import Scope, of_async_job, outside_job
-from django_pgbus.worker import helper_threads, interception
-from django_pgbus.worker.hygiene import JobContext, find_connections, tidy
+from django_pgbus.worker.isolation import helper_threads, interception
+from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, tidy
 
 TIDY_EVERY: Final = 1.0  # seconds, under a load that never ends
 

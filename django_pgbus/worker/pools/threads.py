@@ -14,7 +14,7 @@ from queue import SimpleQueue
 
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.executor import announce
-from django_pgbus.worker.hygiene import adopt_thread, tidy
+from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy
 
 
 class ThreadPool:

@@ -9,7 +9,7 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus import subscribe
-from django_pgbus.worker.heart import Heart
+from django_pgbus.worker.loops.heartbeat import Heart
 from tests.processes.tasks import arecord, record, value_of
 
 

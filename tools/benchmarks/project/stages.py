@@ -49,8 +49,8 @@ def numbers(deliveries: list[Any]) -> list[int]:
 def watch() -> None:
     """Let the stations write."""
     from django_pgbus.queues.line import Line
-    from django_pgbus.worker.capsule import Capsule
-    from django_pgbus.worker.consumer import Consumer
+    from django_pgbus.worker.loops.fetch import Consumer
+    from django_pgbus.worker.pools.queue_group import Capsule
 
     hear, read, claim, run = Consumer.hear, Consumer._read_notes, Line.claim, Capsule._run
 

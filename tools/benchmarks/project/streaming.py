@@ -15,7 +15,7 @@ from django_pgbus.postgres.own_connection import PIN_PLANS, SETTLED_IN, own_conn
 from django_pgbus.streams import groups, leases, partitions
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.fence import Fence, check_session
-from django_pgbus.worker.follower import RELAXED
+from django_pgbus.worker.loops.streams import RELAXED
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver
 from tools.benchmarks.project.followed.streams import log

@@ -15,18 +15,18 @@ from multiprocessing.connection import wait
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.worker.child import MAIN, Child
-from django_pgbus.worker.endings import SOME_FAILED, Ending, ending
-from django_pgbus.worker.health import Status
-from django_pgbus.worker.loop import backoff
-from django_pgbus.worker.overruns import Overruns
-from django_pgbus.worker.plan import ProcessPlan, WorkerPlan
-from django_pgbus.worker.repairs import DatabaseRepairs, Repair, Repairer, Repairs
+from django_pgbus.worker.config import ProcessPlan, WorkerPlan
+from django_pgbus.worker.loops.base import backoff
 from django_pgbus.worker.shutdown import Demands, Level, demands
-from django_pgbus.worker.stand_in import Prober, Renewal, StandIn
-from django_pgbus.worker.starts import Starts
-from django_pgbus.worker.watchdog import Watchdog
-from django_pgbus.worker.zombies import inherits_orphans, reap_orphans
+from django_pgbus.worker.supervisor.child import MAIN, Child
+from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, Ending, ending
+from django_pgbus.worker.supervisor.hard_timeouts import Overruns
+from django_pgbus.worker.supervisor.http_health import Status
+from django_pgbus.worker.supervisor.lease_renewal import Prober, Renewal, StandIn
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, Repairs
+from django_pgbus.worker.supervisor.start_failures import Starts
+from django_pgbus.worker.supervisor.watchdog import Watchdog
+from django_pgbus.worker.supervisor.zombies import inherits_orphans, reap_orphans
 
 LONGEST_WAIT: Final = 1.0
 READ_EVERY: Final = 0.02  # reports are read in batches, however fast the jobs

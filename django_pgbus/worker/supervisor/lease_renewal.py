@@ -23,11 +23,11 @@ from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams import leases
-from django_pgbus.worker.child import Child
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.ledger import Holding
-from django_pgbus.worker.plan import ProcessPlan
-from django_pgbus.worker.vitals import Vitals
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.ipc.vitals import Vitals
+from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.supervisor.child import Child
+from django_pgbus.worker.supervisor.child_state import Holding
 
 LATE: Final = 1.25  # heartbeat intervals
 SHORTEST_PROBE: Final = 0.1  # seconds

@@ -23,7 +23,7 @@ from typing import Final
 from django_pgbus.conf import ANY_EVENT_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.conf import ANY_QUEUE as ANY
 from django_pgbus.queues.queue import check_name
-from django_pgbus.worker.project import Project
+from django_pgbus.worker.django_setup import Project
 
 MAX_THREADS: Final = 1000
 LEAST: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}

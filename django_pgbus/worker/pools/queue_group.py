@@ -10,8 +10,8 @@ from typing import Any, Final
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.executor import NOT_NOW, Executor, Outcome, Run
 from django_pgbus.tasks.runnable import known
-from django_pgbus.worker import plan
-from django_pgbus.worker.board import BUFFER_LIMIT, COROUTINES_PER_THREAD, Board, coroutine_places
+from django_pgbus.worker import config
+from django_pgbus.worker.ipc.scoreboard import BUFFER_LIMIT, COROUTINES_PER_THREAD, Board, coroutine_places
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
 
@@ -26,7 +26,7 @@ class Capsule:
 
     def __init__(
         self,
-        declared: plan.Capsule,
+        declared: config.Capsule,
         executor: Executor,
         report: Callable[[Outcome], None],
         started: Callable[[Delivery], None],

@@ -26,8 +26,8 @@ import threading
 from multiprocessing.connection import Connection
 from typing import Any, Final
 
-from django_pgbus.worker.board import Board
-from django_pgbus.worker.vitals import Vitals
+from django_pgbus.worker.ipc.scoreboard import Board
+from django_pgbus.worker.ipc.vitals import Vitals
 
 # What a "state" may say; all of it optional.
 STATE: Final = {

@@ -10,7 +10,7 @@ from django_pgbus import signals
 from django_pgbus.postgres.answers import NoAnswer
 
 if TYPE_CHECKING:
-    from django_pgbus.worker.loop import Loop
+    from django_pgbus.worker.loops.base import Loop
 
 
 class Outage:

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from django_pgbus import signals
-from django_pgbus.worker.child import Child
-from django_pgbus.worker.ledger import TimedOut
-from django_pgbus.worker.vitals import Limit
+from django_pgbus.worker.ipc.vitals import Limit
+from django_pgbus.worker.supervisor.child import Child
+from django_pgbus.worker.supervisor.child_state import TimedOut
 
 LOOK_EVERY: Final = 1.0  # seconds; a run must be overdue in two looks, so that its own process can act first
 STACKS_TAKE: Final = 0.2

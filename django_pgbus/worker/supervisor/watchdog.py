@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.worker.child import Child
+from django_pgbus.worker.supervisor.child import Child
 
 FIRST_STATE: Final = 60.0  # seconds that imports may take before the first beat
 STACKS_TAKE: Final = 0.5  # seconds

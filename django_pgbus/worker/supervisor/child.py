@@ -19,17 +19,18 @@ from typing import Final
 from django.utils.module_loading import import_string
 
 from django_pgbus.queues import proxy_renewals
-from django_pgbus.worker import inheritance, programs
-from django_pgbus.worker.board import Board, places_for
+from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lines
-from django_pgbus.worker.ledger import Holding, Ledger
-from django_pgbus.worker.other_database import use_database
-from django_pgbus.worker.plan import ProcessPlan
-from django_pgbus.worker.project import set_up
-from django_pgbus.worker.reports import ReportReader, Reports
+from django_pgbus.worker.database_override import use_database
+from django_pgbus.worker.django_setup import set_up
+from django_pgbus.worker.ipc.reports import ReportReader, Reports
+from django_pgbus.worker.ipc.scoreboard import Board, places_for
+from django_pgbus.worker.ipc.vitals import Vitals
+from django_pgbus.worker.isolation import inheritance
 from django_pgbus.worker.shutdown import STOP_SIGNALS, Level
-from django_pgbus.worker.starts import reporting_errors
-from django_pgbus.worker.vitals import Vitals
+from django_pgbus.worker.supervisor import process_group
+from django_pgbus.worker.supervisor.child_state import Holding, Ledger
+from django_pgbus.worker.supervisor.start_failures import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
 TELL_STACKS: Final = signal.SIGUSR2
@@ -186,7 +187,7 @@ class Child:
 
     def end_programs(self, *, orderly: bool) -> None:
         """End what its jobs started. After an `orderly` exit, programs that left its process group may go on."""
-        programs.end_programs(self.pid, None if orderly else programs.marker_of(self.id))
+        process_group.end_programs(self.pid, None if orderly else process_group.marker_of(self.id))
 
     def _signal(self, number: int) -> None:
         # The id is its own until we have collected its exit code, so this hits nobody else.
@@ -223,8 +224,8 @@ def run(
 ) -> None:
     """Begin, do the work, end: what runs in the child."""
     # In a process group of its own, Ctrl-C reaches only the supervisor, and what jobs started is left to drain.
-    programs.mark(programs.marker_of(worker))
-    programs.start_guard(programs.marker_of(worker))
+    process_group.mark(process_group.marker_of(worker))
+    process_group.start_guard(process_group.marker_of(worker))
     inheritance.detach_from_terminal()
     inheritance.forget_start_method()
     for ours in (reports, stacks, echoes):
@@ -247,7 +248,7 @@ def run(
             log_to_stderr(plan.log_level)
         code = import_string(main)(plan, worker, supervisor, pipe, name)
     pipe.send(("leaving", code))
-    programs.announce_orderly_exit()
+    process_group.announce_orderly_exit()
     leave(code)
 
 

@@ -12,8 +12,8 @@ from django_pgbus import signals
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.worker import sql
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.sweeps import SWEEPS, Sweep
+from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.sweeps import SWEEPS, Sweep
 
 NOT_ELECTED: Final = 5.0  # seconds between looks at the election
 

@@ -15,9 +15,9 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import final_failure, lifecycle, unstorable
 from django_pgbus.tasks.executor import HandBack, Outcome, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.counting import Counter
-from django_pgbus.worker.reporting import Reporter
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.counting import Counter
 
 COLLECT: Final = 0.003  # seconds
 FULL: Final = 100  # outcomes that are not kept waiting

@@ -9,7 +9,7 @@ from django.db import OperationalError
 
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import SETTLED_IN, close, own_connection, prepare_statements
-from django_pgbus.worker.loop import Loop
+from django_pgbus.worker.loops.base import Loop
 
 BLOCKED_AFTER: Final = 30.0  # seconds in one statement after which the process is not ready
 

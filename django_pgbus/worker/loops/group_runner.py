@@ -24,7 +24,7 @@ from django_pgbus.streams.handling import Handled
 from django_pgbus.streams.leases import GroupId, Range
 from django_pgbus.tasks.executor import announce
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.hygiene import adopt_thread, tidy, tidy_after_call
+from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
 
 AHEAD: Final = 1  # ranges claimed while another is handled
 LOOK_AGAIN: Final = 0.01  # seconds between looks at keys that a lower range holds

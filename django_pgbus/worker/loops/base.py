@@ -13,7 +13,7 @@ from typing import ClassVar, Final
 
 from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.worker.outage import Outage
+from django_pgbus.worker.loops.outage import Outage
 
 LONGEST_WAIT: Final = 3600.0  # an Event cannot wait for infinity
 FIRST_BACKOFF: Final = 0.1

@@ -14,9 +14,9 @@ from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.loop import LONGEST_WAIT
-from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.loops.base import LONGEST_WAIT
+from django_pgbus.worker.loops.connected import ConnectedLoop
 
 MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
 SYNC_RETRY_SECONDS: Final = 0.5

@@ -26,10 +26,10 @@ from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.fence import check_session
 from django_pgbus.streams.leases import TAKEN_APART_AFTER, Failure, Lease, Range
 from django_pgbus.tasks.watch import Watch
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.lane import Ended, Job, Lane
-from django_pgbus.worker.loop import FIRST_BACKOFF, backoff
-from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.loops.base import FIRST_BACKOFF, backoff
+from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.group_runner import Ended, Job, Lane
 
 HUNT: Final = 0.055  # seconds of looking on after a wake-up: a producer that has just woken does not wake again
 HUNT_PAUSE: Final = 0.015

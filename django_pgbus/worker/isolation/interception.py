@@ -27,7 +27,7 @@ from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, mark_changed, state_of
 from django_pgbus.tasks import programs
 from django_pgbus.tasks.scope import Scope, current, for_process, here, of_process, outside_job
-from django_pgbus.worker import helper_threads
+from django_pgbus.worker.isolation import helper_threads
 
 _installed: Final = threading.Event()
 _installing: Final = threading.Lock()

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.postgres.listen import Listener as Session
-from django_pgbus.worker.loop import Loop
+from django_pgbus.worker.loops.base import Loop
 from django_pgbus.worker.shutdown import Demands
 
 TEST_EVERY: Final = 60.0  # seconds

@@ -18,8 +18,8 @@ from django_pgbus.queues import heartbeat, proxy_renewals
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker import sql
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.plan import ProcessPlan
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.loops.connected import ConnectedLoop
 
 OFFICE = "dispatcher"
 

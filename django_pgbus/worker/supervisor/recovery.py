@@ -26,10 +26,10 @@ from django_pgbus.queues import queue
 from django_pgbus.streams import leases
 from django_pgbus.tasks import lifecycle, outcomes, sweeps
 from django_pgbus.worker import sql
-from django_pgbus.worker.counting import count_at_once
-from django_pgbus.worker.endings import Ending
-from django_pgbus.worker.ledger import Holding, TimedOut
-from django_pgbus.worker.loop import Loop, backoff
+from django_pgbus.worker.loops.base import Loop, backoff
+from django_pgbus.worker.loops.counting import count_at_once
+from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.exit_codes import Ending
 
 TRIES: Final = 5  # of a repair that fails although the database is there
 LONGEST_BACKOFF: Final = 2.0

@@ -9,8 +9,8 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import is_refusal
-from django_pgbus.worker.ledger import Ledger
-from django_pgbus.worker.reports import Reports
+from django_pgbus.worker.ipc.reports import Reports
+from django_pgbus.worker.supervisor.child_state import Ledger
 
 MOST_FAILED_STARTS: Final = 5
 LONGEST_CAUSE: Final = 1000  # characters

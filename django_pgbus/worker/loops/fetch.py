@@ -25,10 +25,10 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.worker import sql
-from django_pgbus.worker.capsule import Capsule
-from django_pgbus.worker.connected import ConnectedLoop
-from django_pgbus.worker.plan import ProcessPlan
-from django_pgbus.worker.reporting import Reporter
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.pools.queue_group import Capsule
 
 CLAIM_LIMIT: Final = 200  # rows of one claim
 HUNT: Final = 0.055  # seconds of looking on after a wake-up: a producer that has just woken does not wake again

@@ -1,0 +1,1 @@
+"""Keep what one job starts or changes from affecting the next job."""
