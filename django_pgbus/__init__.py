@@ -52,9 +52,9 @@ if TYPE_CHECKING:
     from django_pgbus.streams.entry import Entry
     from django_pgbus.streams.stream import Stream
     from django_pgbus.tasks.backend import PgbusBackend
-    from django_pgbus.tasks.batch import Batch, acurrent_batch, current_batch
-    from django_pgbus.tasks.bulk import aenqueue_many, enqueue_many
+    from django_pgbus.tasks.batching.batch import Batch, acurrent_batch, current_batch
     from django_pgbus.tasks.decorators import ensures_uniqueness, limits_concurrency
+    from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
     from django_pgbus.tasks.task import task
     from django_pgbus.uniqueness.policy import Unique
 
@@ -114,12 +114,12 @@ __all__ = [
 ]
 
 _HOMES = {
-    "Batch": "tasks.batch",
+    "Batch": "tasks.batching.batch",
     "BatchDoesNotExist": "exceptions",
     "BatchError": "exceptions",
     "BatchFinished": "exceptions",
-    "acurrent_batch": "tasks.batch",
-    "current_batch": "tasks.batch",
+    "acurrent_batch": "tasks.batching.batch",
+    "current_batch": "tasks.batching.batch",
     "ConcurrencyLimitExceeded": "exceptions",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
@@ -147,8 +147,8 @@ _HOMES = {
     "StreamDoesNotExist": "exceptions",
     "TaskSuperseded": "exceptions",
     "TaskTimeout": "exceptions",
-    "aenqueue_many": "tasks.bulk",
-    "enqueue_many": "tasks.bulk",
+    "aenqueue_many": "tasks.enqueueing.bulk",
+    "enqueue_many": "tasks.enqueueing.bulk",
     "task": "tasks.task",
     "apause_schedule": "schedules.operations",
     "aresume_schedule": "schedules.operations",

@@ -281,7 +281,7 @@ COUNTED = {
 def batches() -> str:
     """Return the arguments, attributes and methods of `Batch`, what stands beside it, and its errors."""
     import django_pgbus
-    from django_pgbus.tasks.batch import Batch, Progress
+    from django_pgbus.tasks.batching.batch import Batch, Progress
 
     given = inspect.signature(Batch).parameters.values()
     methods = [(_with_twin(name, getattr(Batch, name)), _first(getattr(Batch, name))) for name in BATCH_METHODS]
@@ -719,7 +719,7 @@ def layers() -> str:
 
 def transitions() -> str:
     """Return every way a task enters, moves in or leaves the system, and how a batch begins and ends."""
-    homes = (PACKAGE / "tasks" / "lifecycle.py", PACKAGE / "tasks" / "batch_ends.py")
+    homes = (PACKAGE / "tasks/lifecycle/__init__.py", PACKAGE / "tasks/batching/finish.py")
     rows = []
     for function in (node for home in homes for node in ast.parse(home.read_text(encoding="utf-8")).body):
         if not isinstance(function, ast.FunctionDef) or function.name.startswith("_"):
@@ -877,7 +877,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
         "django_pgbus/uniqueness/policy.py and concurrency/policy.py",
         lambda: f"{DECLARING_INTRO}\n\n{declaring()}",
     ),
-    "reference/batches.md": ("django_pgbus/tasks/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
+    "reference/batches.md": ("django_pgbus/tasks/batching/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
     "reference/streams.md": ("django_pgbus/streams", lambda: f"{STREAMS_INTRO}\n\n{streams()}"),
     "reference/metrics.md": ("django_pgbus/observability", lambda: f"{METRICS_INTRO}\n\n{metrics()}"),
     "reference/checks.md": ("django_pgbus/checks.py", lambda: f"{CHECKS_INTRO}\n\n{checks()}"),
@@ -885,7 +885,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/tables.md": ("the models", lambda: f"{TABLES_INTRO}\n\n{tables()}"),
     "architecture/_lock_order.md": ("django_pgbus/postgres/locks.py", lock_order),
     "architecture/_layers.md": ("pyproject.toml", layers),
-    "architecture/_transitions.md": ("django_pgbus/tasks/lifecycle.py and batch_ends.py", transitions),
+    "architecture/_transitions.md": ("django_pgbus/tasks/lifecycle/ and tasks/batching/finish.py", transitions),
 }
 
 

@@ -42,7 +42,8 @@ from django_pgbus.events.models import Subscription
 from django_pgbus.observability import key_names
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import LIMIT, pauses
-from django_pgbus.tasks import secret_keys, stats
+from django_pgbus.tasks import stats
+from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.stats import AtKey, Job, Look
 

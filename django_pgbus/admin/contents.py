@@ -22,13 +22,14 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.words import age, number, showable
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.tasks import constraints, secret_keys
+from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.redaction import secret_keys
+from django_pgbus.tasks.redaction.scrubbing import Scrubber
 
 MOST_CHARACTERS: Final = 20_000
 MOST_LINE: Final = 300

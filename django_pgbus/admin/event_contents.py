@@ -21,7 +21,7 @@ from django_pgbus.events.event import CAUSE, CORRELATION
 from django_pgbus.events.handlers import Handler
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.masking import MASK, without
-from django_pgbus.tasks.sensitive import masked, secrets_in
+from django_pgbus.tasks.redaction.payload_keys import masked, secrets_in
 
 # Ours, and what leads from one event to the next: nothing of the payload stands there.
 TRACES: Final = frozenset({CORRELATION, CAUSE})

@@ -17,7 +17,7 @@ from django_pgbus.admin.base import PgbusAdmin
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.conf import database
 from django_pgbus.queues.models import Message
-from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
 MOST: Final = 20  # holders that are named

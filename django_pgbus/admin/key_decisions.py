@@ -32,7 +32,8 @@ from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.observability import key_names
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import StoredKey, why_unusable
-from django_pgbus.tasks import lifecycle, secret_keys
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats

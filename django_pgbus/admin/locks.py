@@ -30,7 +30,7 @@ from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.queues.stats import Count
-from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats

@@ -21,8 +21,8 @@ from django_pgbus.admin.work import BatchFilter, WorkAdmin
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Standing
-from django_pgbus.tasks import secret_keys
 from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.redaction import secret_keys
 
 MOST_OF_A_KEY: Final = 60  # in the list
 IN_LINE: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # as they are let in

@@ -14,7 +14,7 @@ from django_pgbus.admin.contents import MOST_CHARACTERS, pretty
 from django_pgbus.admin.event_contents import shape
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.tasks.masking import MASK, without
-from django_pgbus.tasks.sensitive import masked, secrets_in
+from django_pgbus.tasks.redaction.payload_keys import masked, secrets_in
 
 
 def payload(stored: str, consumer: Consumer | None) -> str:

@@ -43,8 +43,8 @@ from django_pgbus.streams.states import (
     StreamState,
 )
 from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.tasks.sensitive import masked_entry_key
 
 MOST_OF_A_SEARCH: Final = 100
 MOST_PARTITIONS_SHOWN: Final = 30

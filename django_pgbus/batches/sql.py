@@ -46,7 +46,7 @@ COUNT = Statement(
     """
 )
 
-# Takes back the member that kept a batch open for its on_commit hooks (tasks/batch_hooks.py), unless it is already due.
+# Takes back the member that kept a batch open for its on_commit hooks (tasks/batching/hooks.py), unless it is already due.
 DELETE_PLACEHOLDER = Statement(
     sql="""
     WITH deleted AS (

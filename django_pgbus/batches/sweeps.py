@@ -1,4 +1,4 @@
-"""Retention of the batches, each bounded; what moves tasks stands in `tasks/batch_ends.py`."""
+"""Retention of the batches, each bounded; what moves tasks stands in `tasks/batching/finish.py`."""
 
 from __future__ import annotations
 

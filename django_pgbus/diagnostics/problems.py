@@ -15,7 +15,7 @@ from django_pgbus.diagnostics.doctor.vacuum import MANY_DEAD, OLD
 from django_pgbus.postgres import stats
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.stats import QueueStats
-from django_pgbus.tasks.runnable import kind_of, load_path
+from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker.stats import Health, WorkerStats, serving
 
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")

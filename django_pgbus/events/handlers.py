@@ -25,9 +25,9 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.discovery import autodiscover as autodiscover  # with what else declares itself
+from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
     Backoff,

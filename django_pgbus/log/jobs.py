@@ -8,7 +8,7 @@ from typing import Any
 from django_pgbus import signals
 from django_pgbus.log.records import attempts_run, error_label, job_label, line, logger
 from django_pgbus.log.tracebacks import django_reaches_our_handlers, with_traceback
-from django_pgbus.tasks import secret_keys
+from django_pgbus.tasks.redaction import secret_keys
 
 
 @line(signals.attempt_failed)

@@ -12,7 +12,7 @@ from uuid import UUID
 from django.dispatch import Signal
 
 from django_pgbus import signals
-from django_pgbus.tasks.failures import path_of
+from django_pgbus.tasks.execution.failures import path_of
 
 # What signals name and a field may tell: numbers, states and names of things. Not keys: people choose them.
 FIELDS: Final = (

@@ -7,7 +7,7 @@ from typing import Any
 from django_pgbus import signals
 from django_pgbus.log.records import line, logger
 from django_pgbus.log.tracebacks import with_traceback
-from django_pgbus.tasks import sentry
+from django_pgbus.tasks.execution import sentry
 
 
 @line(signals.stream_created)

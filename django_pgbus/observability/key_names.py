@@ -22,7 +22,7 @@ from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.secret_keys import masked_key
+from django_pgbus.tasks.redaction.secret_keys import masked_key
 from django_pgbus.uniqueness.stats import LockStats
 
 if TYPE_CHECKING:

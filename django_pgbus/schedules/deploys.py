@@ -27,7 +27,7 @@ from django_pgbus.postgres.patience import wait_at_most
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
-from django_pgbus.tasks.failures import describe
+from django_pgbus.tasks.execution.failures import describe
 
 LOCK_TIMEOUT: Final = "250ms"
 # New code that declares a removed schedule within this time continues it, as after a deploy with downtime. Later, the

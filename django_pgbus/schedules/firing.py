@@ -32,9 +32,9 @@ from django_pgbus.schedules.missed import DueSlots, due_slots
 from django_pgbus.schedules.skips import Reason, Skip, encode_skips, merge_skips, read_skips
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.bulk import Outcome
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
-from django_pgbus.tasks.failures import Scrub, describe
+from django_pgbus.tasks.enqueueing.bulk import Outcome
+from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.listeners import only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed

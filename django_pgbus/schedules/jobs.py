@@ -10,9 +10,9 @@ from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.bulk import Outcome
 from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.current import current_job
+from django_pgbus.tasks.enqueueing.bulk import Outcome
+from django_pgbus.tasks.execution.current import current_job
 
 # The slot is the first member of the job's payload, so other jobs need no column for it. Older workers ignore it.
 SLOT_PREFIX: Final = '{"slot":"'

@@ -21,11 +21,12 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.leases import Range, Row
-from django_pgbus.tasks import payload, scope
-from django_pgbus.tasks.executor import announce
-from django_pgbus.tasks.failures import Described, Scrub, describe
+from django_pgbus.tasks import payload
+from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution.executor import announce
+from django_pgbus.tasks.execution.failures import Described, Scrub, describe
 from django_pgbus.tasks.masking import MASK, without
-from django_pgbus.tasks.sensitive import secrets_in
+from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
 STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
 LOOK_AT_LEASE: Final = 0.05  # seconds between two looks whether an async run has lost it

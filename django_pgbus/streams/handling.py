@@ -42,7 +42,7 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.leases import Failure, Range, Row
 from django_pgbus.streams.traced import traced
-from django_pgbus.tasks import backoff
+from django_pgbus.tasks.execution import backoff
 
 CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of another one
 PATIENCE: Final = 2.0  # seconds that a range waits for keys of a lower one; then its entries wait on their own

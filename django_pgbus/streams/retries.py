@@ -35,8 +35,8 @@ from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.handling import Handled, LeaseLost, Run, in_transaction
 from django_pgbus.streams.leases import Row
 from django_pgbus.streams.traced import traced
-from django_pgbus.tasks import backoff
-from django_pgbus.tasks.failures import Described, describe
+from django_pgbus.tasks.execution import backoff
+from django_pgbus.tasks.execution.failures import Described, describe
 
 LONGEST_BACKLOG: Final = 500  # entries per run: END_BACKLOG takes time quadratic in the entries that stay
 NOT_ITS_TURN: Final = 0.25  # seconds until an entry asks again whether another of its key runs

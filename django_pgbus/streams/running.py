@@ -10,11 +10,11 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks import payload
+from django_pgbus.tasks.execution.runnable import Call, Runnable, loaders
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import without
 from django_pgbus.tasks.policy import Policy
-from django_pgbus.tasks.runnable import Call, Runnable, loaders
-from django_pgbus.tasks.sensitive import secrets_in
+from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
 
 class RunnableEntry(Runnable):

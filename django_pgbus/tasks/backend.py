@@ -12,9 +12,8 @@ from django.utils import timezone
 
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, outcomes, refusals, results, tracing
-from django_pgbus.tasks.blocks import Block, joined
-from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks import lifecycle, outcomes, results, tracing
+from django_pgbus.tasks.batching.context import Block, joined
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
     TASK_MAX_PRIORITY,
@@ -29,6 +28,8 @@ from django_pgbus.tasks.compat import (
     task_enqueued,
 )
 from django_pgbus.tasks.constraints import NONE, Constraints, bind, declares_any
+from django_pgbus.tasks.enqueueing import refusals
+from django_pgbus.tasks.enqueueing.calls import check_arguments
 from django_pgbus.tasks.listeners import is_heard
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import Payload, prepare

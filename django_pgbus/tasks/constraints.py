@@ -21,7 +21,7 @@ from django_pgbus.postgres.keys import shown, stored, why_unusable
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of
-from django_pgbus.tasks.secret_keys import masked_key
+from django_pgbus.tasks.redaction.secret_keys import masked_key
 from django_pgbus.uniqueness.policy import ON_CONFLICT as ON_UNIQUE_CONFLICT
 from django_pgbus.uniqueness.policy import STRATEGIES, Unique
 

@@ -16,8 +16,8 @@ from typing import Any
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.missing import is_missing
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.scrubbing import MASK as MASK
-from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.redaction.scrubbing import MASK as MASK
+from django_pgbus.tasks.redaction.scrubbing import Scrubber
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.plain import MAX_DEPTH, deeper_than, made_plain
+from django_pgbus.tasks.normalize import MAX_DEPTH, deeper_than, made_plain
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
 _STRICT = orjson and (

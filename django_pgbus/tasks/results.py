@@ -17,12 +17,12 @@ from django.utils import timezone
 
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResultStatus, task_backends
+from django_pgbus.tasks.execution.running_result import History, history
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.missing import missing_task
 from django_pgbus.tasks.outcomes import Enqueued
 from django_pgbus.tasks.payload import Payload, decode, decode_result
-from django_pgbus.tasks.running import History, history
 from django_pgbus.tasks.task import changed
 
 STATUS: Final = {

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec
 
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import hints, secret_keys
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
@@ -28,6 +27,7 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
+from django_pgbus.tasks.enqueueing import hints
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.policy import (
     NOTES,
@@ -40,6 +40,7 @@ from django_pgbus.tasks.policy import (
     checked_transactional,
     checked_unique,
 )
+from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness.policy import Unique
 
 P = ParamSpec("P")

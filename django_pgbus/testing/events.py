@@ -18,9 +18,9 @@ from django_pgbus.events.topics import compiled, matches
 from django_pgbus.queues.message import Delivery
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.running import entry_in
+from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.payload import decode_value, encode_value
 from django_pgbus.tasks.policy import Policy
-from django_pgbus.tasks.runnable import kind_of
 from django_pgbus.testing import sql
 from django_pgbus.testing.inline import run_all
 from django_pgbus.testing.words import times_of

@@ -22,8 +22,8 @@ from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.tasks.executor import Executor, Outcome, Run
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.executor import Executor, Outcome, Run
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import Capsule
 

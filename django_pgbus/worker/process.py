@@ -24,10 +24,10 @@ from django_pgbus.schedules import registry as schedules
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.streams.consumers import consumers
-from django_pgbus.tasks.executor import Executor, Outcome
+from django_pgbus.tasks.execution.executor import Executor, Outcome
+from django_pgbus.tasks.execution.timeouts import Held as Leased
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.outcomes import PutOff
-from django_pgbus.tasks.watch import Held as Leased
-from django_pgbus.tasks.watch import Watch
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now
 from django_pgbus.worker.ipc.parent_watch import watch_supervisor

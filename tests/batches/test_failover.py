@@ -8,7 +8,7 @@ from asgiref.sync import async_to_sync
 from django_pgbus import Batch
 from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
-from django_pgbus.tasks import blocks
+from django_pgbus.tasks.batching import context
 from tests.jobs import noop
 from tests.line import COMMITTED, changed
 
@@ -20,7 +20,7 @@ def test_ids_from_another_server_are_not_stored(monkeypatch):
         async with Batch():
             await noop.aenqueue()
             other = changed("tasks.SERVER", "pg_postmaster_start_time()", "to_timestamp(0)")
-            monkeypatch.setattr(blocks, "SERVER", other)
+            monkeypatch.setattr(context, "SERVER", other)
 
     with pytest.raises(BatchError):
         async_to_sync(fill)()

@@ -19,9 +19,9 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.models import Subscription
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle, outcomes
-from django_pgbus.tasks.executor import Executor, Outcome, Run
+from django_pgbus.tasks.execution.executor import Executor, Outcome, Run
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.policy import Policy
-from django_pgbus.tasks.watch import Watch
 from tests.line import claim
 
 # What the handlers were given, in order: emptied by whoever looks.

@@ -12,9 +12,9 @@ class ProcessesConfig(AppConfig):
 
     def ready(self) -> None:
         if getattr(settings, "HARD_MARGIN", None) is not None:
-            from django_pgbus.tasks import watch
+            from django_pgbus.tasks.execution import timeouts
 
-            watch.HARD_MARGIN = settings.HARD_MARGIN
+            timeouts.HARD_MARGIN = settings.HARD_MARGIN
         if getattr(settings, "SWEEP_EVERY", None) is not None:
             from django_pgbus.worker.loops import sweeps  # before the dispatcher takes them over
 

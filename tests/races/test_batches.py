@@ -17,7 +17,8 @@ from django_pgbus import Batch, BatchFinished
 from django_pgbus.batches import counts
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Message, UniquenessKey
-from django_pgbus.tasks import batch_ends, lifecycle
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.batching import finish
 from django_pgbus.tasks.sweeps import BatchEnder
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
@@ -40,7 +41,7 @@ def opened(members: int = 2) -> tuple[Batch, list]:
 
 def nobody_looks_again_after_the_lock(monkeypatch):
     """if who held the lock does not look again"""
-    monkeypatch.setattr(batch_ends, "ROUNDS", 1)
+    monkeypatch.setattr(finish, "ROUNDS", 1)
 
 
 # --- the last two -------------------------------------------------------------------------------------
@@ -56,7 +57,7 @@ def test_of_two_who_finish_one_passes_over():
         succeed(*deliveries)
     with sessions(2) as (ann, bob):
         ann.open()
-        assert ann.do(batch_ends._finish_one, batch.id)[0] is not None
+        assert ann.do(finish._finish_one, batch.id)[0] is not None
         assert at_once(bob, lifecycle.finish_batches, [batch.id]) == 0
         ann.commit()
     assert called() == ENDED
@@ -78,7 +79,7 @@ def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it(
     with (
         sessions() as bob,
         mock.patch.object(counts, "MANY_ROWS", 0),
-        mock.patch.object(batch_ends.counts, "fold", fold_then_let_bob_settle),
+        mock.patch.object(finish.counts, "fold", fold_then_let_bob_settle),
     ):
         succeed(first)
     assert (done, called()) == ([{second.id}], ENDED)
@@ -129,7 +130,7 @@ def test_who_finishes_and_dies_before_the_commit_has_finished_nothing():
         succeed(*deliveries)
     with sessions() as ann:
         ann.open()
-        assert ann.do(batch_ends._finish_one, batch.id)[0] is not None
+        assert ann.do(finish._finish_one, batch.id)[0] is not None
         ann.roll_back()
     assert (called(), batch.progress().finished_at) == ({}, None)
     assert BatchEnder().sweep() == 1
@@ -200,7 +201,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_ends_with_the_block()
     batch, deliveries = opened(1)
     with sessions() as caller:
         caller.open()
-        assert caller.do(batch_ends.open_again, batch.id)
+        assert caller.do(finish.open_again, batch.id)
         succeed(*deliveries)
         assert called() == {}
         caller.do(lifecycle.let_in_after_commit, (), (), [batch.id])
@@ -212,7 +213,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_in_a_block_that_raise
     batch, deliveries = opened(1)
     with sessions() as caller:
         caller.open()
-        assert caller.do(batch_ends.open_again, batch.id)
+        assert caller.do(finish.open_again, batch.id)
         succeed(*deliveries)
         caller.roll_back()
     assert called() == {}
@@ -231,7 +232,7 @@ def test_opening_one_again_that_is_being_finished_waits_and_is_told():
 
     with sessions(2) as (finisher, caller):
         finisher.open()
-        assert finisher.do(batch_ends._finish_one, batch.id)[0] is not None
+        assert finisher.do(finish._finish_one, batch.id)[0] is not None
         call = caller.begin(again)
         caller.wait_until_blocked()
         finisher.commit()
@@ -308,7 +309,7 @@ def test_the_repair_passes_over_a_batch_that_is_open():
     batch, _deliveries = opened(1)
     with sessions() as caller:
         caller.open()
-        assert caller.do(batch_ends.open_again, batch.id)
+        assert caller.do(finish.open_again, batch.id)
         Message.objects.all().delete()
         assert at_once_here(lifecycle.repair_batches, [batch.id]) == 0
         caller.commit()

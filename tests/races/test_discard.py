@@ -9,8 +9,8 @@ from django_pgbus.models import Archived, Message
 from django_pgbus.queues import heartbeat, sql
 from django_pgbus.queues.line import Line
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.executor import Executor, HandBack
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.executor import Executor, HandBack
+from django_pgbus.tasks.execution.timeouts import Watch
 from tests import jobs
 from tests.line import (
     COMMITTED,

@@ -20,7 +20,8 @@ from django_pgbus.idempotency import sweeps as claim_sweeps
 from django_pgbus.idempotency.claims import completed
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
 from django_pgbus.queues import heartbeat
-from django_pgbus.tasks import event_claims, lifecycle
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.lifecycle import event_claims
 from django_pgbus.tasks.outcomes import HeldMessage
 from tests import eventful
 from tests.eventful import (

@@ -11,8 +11,8 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.idempotency.claims import completed
 from django_pgbus.models import Archived, ProcessedEvent
-from django_pgbus.tasks.executor import Done, Executor, Superseded
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.executor import Done, Executor, Superseded
+from django_pgbus.tasks.execution.timeouts import Watch
 from tests.eventful import claim_event, pick_up, silence_claim
 from tests.line import COMMITTED, fail, lapse, release, state
 from tests.races.guards import fails_if

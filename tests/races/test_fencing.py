@@ -8,8 +8,8 @@ import pytest
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat, sql
-from django_pgbus.tasks.executor import Executor, Superseded
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.executor import Executor, Superseded
+from django_pgbus.tasks.execution.timeouts import Watch
 from tests import jobs
 from tests.line import (
     COMMITTED,

@@ -18,7 +18,7 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues import sql
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.executor import HandBack, Superseded
+from django_pgbus.tasks.execution.executor import HandBack, Superseded
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff, Success
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.completer import Completer

@@ -13,7 +13,7 @@ from django.db import connection, transaction
 from django_pgbus.models import DeadLetter, Message, RoutedEntry
 from django_pgbus.streams import groups, leases, routing
 from django_pgbus.streams.consumers import Consumer, consume, consumers
-from django_pgbus.tasks import runnable
+from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import consume_stream, deliver_published
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, waits, without

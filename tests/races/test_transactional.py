@@ -11,9 +11,9 @@ from django_pgbus import signals
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.executor import Done, Executor, Superseded
+from django_pgbus.tasks.execution.executor import Done, Executor, Superseded
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff
-from django_pgbus.tasks.watch import Watch
 from tests.events.test_publishing import heard
 from tests.line import COMMITTED, LEASE, claim_one, fail, hand_back, holding, lapse, leased_for, release, state, succeed
 from tests.races import effects

@@ -15,8 +15,9 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
 from django_pgbus.models import Archived, Message, UniquenessKey
-from django_pgbus.tasks import entrance, lifecycle
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
+from django_pgbus.tasks.lifecycle import admission
 from django_pgbus.tasks.outcomes import PutOff
 from django_pgbus.uniqueness import sweeps
 from django_pgbus.uniqueness.keys import discard_lock
@@ -104,7 +105,7 @@ def test_a_settlement_waits_for_no_enqueue_that_is_refused():
 
 def tried_once(monkeypatch):
     """if it is tried once only"""
-    monkeypatch.setattr(entrance, "TRIES", 1)
+    monkeypatch.setattr(admission, "TRIES", 1)
 
 
 @pytest.mark.parametrize("vanish", ["succeeds", "is discarded", "loses its lock"])
@@ -180,7 +181,7 @@ def cut_into_statements_of_two(monkeypatch):
         return [
             one
             for start in range(0, len(works), 2)
-            for one in lifecycle._enter([entrance.Entrant(work) for work in works[start : start + 2]])
+            for one in lifecycle._enter([admission.Entrant(work) for work in works[start : start + 2]])
         ]
 
     monkeypatch.setattr(lifecycle, "enter", enter)
@@ -213,7 +214,7 @@ def within(*pairs):
 
 def is_not_rolled_back(monkeypatch):
     """if what the first try has taken is kept"""
-    monkeypatch.setattr(entrance.transaction, "set_rollback", lambda *args, **kwargs: None)
+    monkeypatch.setattr(admission.transaction, "set_rollback", lambda *args, **kwargs: None)
 
 
 def after_the_first_try(patch, then, calls=1):
@@ -263,14 +264,14 @@ def test_a_bulk_whose_holder_vanishes_does_not_deadlock_with_the_next():
 
 def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
     holders = [enqueue(unique, key) for key in "abcd"]
-    real = entrance.Entrance._store
+    real = admission.Entrance._store
     with sessions() as worker:
 
         def store_and_end_one(self, entrants):
             real(self, entrants)
             worker.do(lifecycle.discard, [holders.pop(0)])
 
-        monkeypatch.setattr(entrance.Entrance, "_store", store_and_end_one)
+        monkeypatch.setattr(admission.Entrance, "_store", store_and_end_one)
         first, *refused = enqueue_many(unique, [((key,), {}) for key in "abcd"])
     assert keys()["a"] == int(first.id)
     assert [bool(error.holder) for error in refused] == [True] * 3

@@ -13,7 +13,7 @@ from django_pgbus import Stream
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import streams
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.loops.group_runner import Lane
 from django_pgbus.worker.loops.streams import Follower
 from tests.running import a_plan

@@ -23,7 +23,7 @@ from django_pgbus import Entry, signals
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, RangeLease
 from django_pgbus.queues import wake
 from django_pgbus.streams import exceptions, groups, logs
-from django_pgbus.tasks import runnable
+from django_pgbus.tasks.execution import runnable
 from django_pgbus.worker.loops import streams as loop_streams
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401

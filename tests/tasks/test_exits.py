@@ -13,10 +13,10 @@ from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.models import Archived
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
-from django_pgbus.tasks.executor import Done, Executor, Run
+from django_pgbus.tasks.execution.executor import Done, Executor, Run
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff
 from django_pgbus.tasks.outcomes import Success
-from django_pgbus.tasks.watch import Watch
 from tests.line import COMMITTED, claim_one
 
 asked = []

@@ -10,7 +10,7 @@ import pytest
 from django.db import connection, connections
 
 from django_pgbus.postgres import encoding
-from django_pgbus.tasks.failures import TRACEBACK_BYTES, describe
+from django_pgbus.tasks.execution.failures import TRACEBACK_BYTES, describe
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
 from tests.line import COMMITTED

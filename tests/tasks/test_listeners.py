@@ -10,12 +10,12 @@ import pytest
 from _pytest.logging import LogCaptureHandler
 
 from django_pgbus import task
-from django_pgbus.tasks import running
 from django_pgbus.tasks.compat import TaskResultStatus, task_finished, task_signals, task_started
-from django_pgbus.tasks.executor import Executor, Run
+from django_pgbus.tasks.execution import running_result
+from django_pgbus.tasks.execution.executor import Executor, Run
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.listeners import is_heard
 from django_pgbus.tasks.outcomes import PutOff, Success
-from django_pgbus.tasks.watch import Watch
 from tests.line import claim_one
 
 pytestmark = pytest.mark.django_db
@@ -57,8 +57,8 @@ def made(monkeypatch):
         results.append(make(**values))
         return results[-1]
 
-    make = running.running
-    monkeypatch.setattr(running, "running", making)
+    make = running_result.running
+    monkeypatch.setattr(running_result, "running", making)
     return results
 
 

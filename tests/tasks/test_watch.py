@@ -8,9 +8,9 @@ import time
 import pytest
 
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
-from django_pgbus.tasks.executor import Executor
+from django_pgbus.tasks.execution.executor import Executor
+from django_pgbus.tasks.execution.timeouts import HARD_MARGIN, Watch
 from django_pgbus.tasks.lifecycle import GaveUp
-from django_pgbus.tasks.watch import HARD_MARGIN, Watch
 from tests.line import COMMITTED, claim_one, long_up, put  # noqa: F401
 
 pytestmark = COMMITTED

@@ -13,9 +13,9 @@ import pytest
 from django_pgbus import signals, task
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
-from django_pgbus.tasks.executor import Executor, HandBack, Success
+from django_pgbus.tasks.execution.executor import Executor, HandBack, Success
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff
-from django_pgbus.tasks.watch import Watch
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import Capsule
 from tests.processes.harness import until
@@ -148,7 +148,7 @@ def test_a_failure_that_is_told_while_the_run_is_cancelled_stays_a_failure(pool,
 
 
 def test_an_async_run_past_its_hard_limit_is_stuck_until_it_ends(pool, outcomes, monkeypatch):
-    monkeypatch.setattr("django_pgbus.tasks.watch.HARD_MARGIN", 0.0)
+    monkeypatch.setattr("django_pgbus.tasks.execution.timeouts.HARD_MARGIN", 0.0)
     blocked = threading.Event()
     job = delivery("sleeps_for_ever")
     job.payload = '{"args": [], "kwargs": {}}'

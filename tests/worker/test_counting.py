@@ -12,7 +12,7 @@ from django_pgbus import signals
 from django_pgbus.insights.recording import Tally
 from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.models import RunCount
-from django_pgbus.tasks.executor import Done, HandBack, Superseded
+from django_pgbus.tasks.execution.executor import Done, HandBack, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.worker.loops import counting
 from django_pgbus.worker.loops.completer import Completer

@@ -11,8 +11,8 @@ from unittest import mock
 import pytest
 
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.executor import Executor
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.executor import Executor
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.loops.group_runner import Job, Lane
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import Capsule

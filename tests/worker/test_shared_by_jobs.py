@@ -16,8 +16,8 @@ import pytest
 from django.db import connection, connections
 
 from django_pgbus.postgres import leftovers
-from django_pgbus.tasks import programs
-from django_pgbus.tasks.scope import Scope, here
+from django_pgbus.tasks.execution import programs
+from django_pgbus.tasks.execution.scope import Scope, here
 from django_pgbus.worker.isolation import helper_threads, interception
 from tests.line import COMMITTED
 from tests.sessions import PATIENCE, execute, until

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.queues import proxy_renewals
-from django_pgbus.tasks.watch import HARD_MARGIN, Watch
+from django_pgbus.tasks.execution.timeouts import HARD_MARGIN, Watch
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.vitals import Vitals
 from django_pgbus.worker.supervisor.child_state import Holding, Ledger, TimedOut

@@ -20,9 +20,9 @@ from django.db import connections, transaction
 from django_pgbus import task
 from django_pgbus.models import EntryException
 from django_pgbus.streams import logs
-from django_pgbus.tasks import programs
-from django_pgbus.tasks.executor import Executor, HandBack, Superseded
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution import programs
+from django_pgbus.tasks.execution.executor import Executor, HandBack, Superseded
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.pools.queue_group import Capsule
 from tests.line import COMMITTED
 from tests.running import a_plan, a_worker

@@ -12,8 +12,8 @@ from django.contrib.auth.models import Group
 from django.db import ProgrammingError, connections
 
 from django_pgbus import task
-from django_pgbus.tasks import sync_calls
-from django_pgbus.tasks.executor import HandBack
+from django_pgbus.tasks.execution import sync_calls
+from django_pgbus.tasks.execution.executor import HandBack
 from tests.line import state
 from tests.running import a_worker
 from tests.sessions import PATIENCE, execute, until
@@ -123,7 +123,7 @@ async def fails_beside_a_call(number):
 
 def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):  # noqa: F811
     judged = threading.Event()
-    monkeypatch.setattr("django_pgbus.tasks.executor._cancelled", lambda run: judged.set())
+    monkeypatch.setattr("django_pgbus.tasks.execution.executor._cancelled", lambda run: judged.set())
     started(pool, "blocks")
     assert inside.wait(PATIENCE)
     started(pool, "fails_beside_a_call")

@@ -10,7 +10,7 @@ import django_pgbus
 from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.events import subscriptions
-from django_pgbus.tasks.runnable import kind_of, load_path
+from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker.config import Capsule, parse_queues
 
 BACKLOG_COUNTED: Final = 10_000

@@ -23,15 +23,15 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.observability.mcp import words
 from django_pgbus.streams.consumers import Consumer, consumer_of
 from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK as MASK
 from django_pgbus.tasks.masking import masked, secrets_of, value_without, without
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.runnable import kind_of
-from django_pgbus.tasks.scrubbing import Scrubber
-from django_pgbus.tasks.sensitive import masked as masked_keys
-from django_pgbus.tasks.sensitive import secrets_in
+from django_pgbus.tasks.redaction.payload_keys import masked as masked_keys
+from django_pgbus.tasks.redaction.payload_keys import secrets_in
+from django_pgbus.tasks.redaction.scrubbing import Scrubber
 from django_pgbus.tasks.stats import JobDetails
 
 REDACTED: Final = "[redacted]"

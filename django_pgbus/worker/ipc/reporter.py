@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.runnable import known
+from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.loops.base import Loop
 

@@ -14,7 +14,7 @@ import time
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.runnable import known
+from django_pgbus.tasks.execution.runnable import known
 
 STREAM_GROUPS: Final = 1000  # room for the hard limits of this many stream handlers, beside those of the jobs
 _ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL = range(3)

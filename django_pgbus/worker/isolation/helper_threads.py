@@ -22,7 +22,7 @@ from django.db import connections
 
 from django_pgbus.postgres import leftovers
 from django_pgbus.postgres.session_state import state_of
-from django_pgbus.tasks.scope import Scope, here
+from django_pgbus.tasks.execution.scope import Scope, here
 
 T = TypeVar("T")
 

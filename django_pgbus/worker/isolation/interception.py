@@ -25,8 +25,8 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, mark_changed, state_of
-from django_pgbus.tasks import programs
-from django_pgbus.tasks.scope import Scope, current, for_process, here, of_process, outside_job
+from django_pgbus.tasks.execution import programs
+from django_pgbus.tasks.execution.scope import Scope, current, for_process, here, of_process, outside_job
 from django_pgbus.worker.isolation import helper_threads
 
 _installed: Final = threading.Event()

@@ -12,8 +12,9 @@ from django_pgbus.insights.recording import Verdict
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import final_failure, lifecycle, unstorable
-from django_pgbus.tasks.executor import HandBack, Outcome, Superseded
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.execution import final_failure, unstorable
+from django_pgbus.tasks.execution.executor import HandBack, Outcome, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop

@@ -10,7 +10,7 @@ from django_pgbus import signals
 from django_pgbus.insights.recording import Tally, Verdict
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.executor import Done, HandBack, Outcome, Superseded
+from django_pgbus.tasks.execution.executor import Done, HandBack, Outcome, Superseded
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
 PART: Final = "counting of runs"

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from django_pgbus.tasks.watch import Held, Watch
+from django_pgbus.tasks.execution.timeouts import Held, Watch
 from django_pgbus.worker.loops.base import Loop
 
 STOOD_STILL: Final = 1.0  # seconds by which a step is late if a C call held the GIL or the process was suspended

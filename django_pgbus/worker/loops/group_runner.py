@@ -22,8 +22,8 @@ from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.fence import Fence
 from django_pgbus.streams.handling import Handled
 from django_pgbus.streams.leases import GroupId, Range
-from django_pgbus.tasks.executor import announce
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.executor import announce
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
 
 AHEAD: Final = 1  # ranges claimed while another is handled

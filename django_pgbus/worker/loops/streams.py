@@ -25,7 +25,7 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.exceptions import Alone
 from django_pgbus.streams.fence import check_session
 from django_pgbus.streams.leases import TAKEN_APART_AFTER, Failure, Lease, Range
-from django_pgbus.tasks.watch import Watch
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import FIRST_BACKOFF, backoff
 from django_pgbus.worker.loops.connected import ConnectedLoop

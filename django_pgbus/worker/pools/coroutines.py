@@ -15,9 +15,9 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.postgres.leftovers import is_left_open
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import sync_calls
-from django_pgbus.tasks.executor import announce
-from django_pgbus.tasks.scope import Scope, of_async_job, outside_job
+from django_pgbus.tasks.execution import sync_calls
+from django_pgbus.tasks.execution.executor import announce
+from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception
 from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, tidy
 

@@ -8,8 +8,8 @@ from itertools import groupby
 from typing import Any, Final
 
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks.executor import NOT_NOW, Executor, Outcome, Run
-from django_pgbus.tasks.runnable import known
+from django_pgbus.tasks.execution.executor import NOT_NOW, Executor, Outcome, Run
+from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker import config
 from django_pgbus.worker.ipc.scoreboard import BUFFER_LIMIT, COROUTINES_PER_THREAD, Board, coroutine_places
 from django_pgbus.worker.pools.coroutines import CoroutinePool

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from queue import SimpleQueue
 
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.executor import announce
+from django_pgbus.tasks.execution.executor import announce
 from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy
 
 

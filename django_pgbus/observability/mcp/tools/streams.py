@@ -16,7 +16,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import Failed, GroupState, LeaseState, StreamState
-from django_pgbus.tasks.sensitive import masked_entry_key
+from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 
 MOST_OF_EACH: Final = 20  # leases and failed entries of one stream
 

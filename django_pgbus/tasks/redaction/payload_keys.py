@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.secret_keys import masked_key
+from django_pgbus.tasks.redaction.secret_keys import masked_key
 
 
 def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:

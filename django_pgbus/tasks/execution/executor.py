@@ -29,12 +29,14 @@ from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout, WorkerL
 from django_pgbus.postgres.leftovers import as_it_was
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import backoff, batch, constraints, lifecycle, scope, sentry, sync_calls, tracing, unstorable
-from django_pgbus.tasks.failures import Described, Scrub, describe, path_of, while_handling
+from django_pgbus.tasks import constraints, lifecycle, tracing
+from django_pgbus.tasks.batching import batch
+from django_pgbus.tasks.execution import backoff, scope, sentry, sync_calls, unstorable
+from django_pgbus.tasks.execution.failures import Described, Scrub, describe, path_of, while_handling
+from django_pgbus.tasks.execution.runnable import Call, Runnable, load
+from django_pgbus.tasks.execution.running_result import history
+from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
-from django_pgbus.tasks.runnable import Call, Runnable, load
-from django_pgbus.tasks.running import history
-from django_pgbus.tasks.watch import Watch
 
 T = TypeVar("T")
 

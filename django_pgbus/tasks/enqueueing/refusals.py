@@ -6,7 +6,7 @@ from django_pgbus import signals
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached, NewWork
-from django_pgbus.tasks.scrubbing import MASK
+from django_pgbus.tasks.redaction.scrubbing import MASK
 
 
 def enqueue_error(work: NewWork, refused: Entered) -> JobNotUnique | ConcurrencyLimitExceeded:

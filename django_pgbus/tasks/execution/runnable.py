@@ -22,7 +22,7 @@ from django.utils import timezone
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.postgres.encoding import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import payload, running
+from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import (
     AnyTask,
     AnyTaskResult,
@@ -32,7 +32,8 @@ from django_pgbus.tasks.compat import (
     task_finished,
     task_started,
 )
-from django_pgbus.tasks.current import current_job
+from django_pgbus.tasks.execution import running_result
+from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.listeners import is_heard, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
@@ -133,7 +134,7 @@ class RunnableTask(Runnable):
         """Return the result that Django's contract asks for; most runs end without anybody having asked."""
         if call.subject is None and call.worker is not None:
             delivery = call.delivery
-            call.subject = running.running(
+            call.subject = running_result.running(
                 task=self.task,
                 id=delivery.id,
                 backend=delivery.backend,

@@ -29,11 +29,13 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import batch_ends, batch_hooks, lifecycle, outcomes, refusals, results
-from django_pgbus.tasks.batch_ends import EVENTS, Callback, NewBatch
-from django_pgbus.tasks.blocks import Block, Kept, check_ids, current, open_block
-from django_pgbus.tasks.calls import call_error
+from django_pgbus.tasks import lifecycle, outcomes, results
+from django_pgbus.tasks.batching import finish, hooks
+from django_pgbus.tasks.batching.context import Block, Kept, check_ids, current, open_block
+from django_pgbus.tasks.batching.finish import EVENTS, Callback, NewBatch
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
+from django_pgbus.tasks.enqueueing import refusals
+from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_queue
@@ -166,7 +168,7 @@ class Batch:
 
     def __enter__(self) -> Batch:
         block = self._begin(keeps=False)
-        self._earlier_hooks = batch_hooks.hook_counts()
+        self._earlier_hooks = hooks.hook_counts()
         try:
             block.atomic = transaction.atomic(using=database())
             block.atomic.__enter__()
@@ -207,7 +209,7 @@ class Batch:
             return
         assert self._new is not None
         self.id = None
-        opened = batch_ends.open_batch(self._new)
+        opened = finish.open_batch(self._new)
         if isinstance(opened, int):
             self.id = block.id = opened
             self._committed, self._in_doubt, self._opened_in = False, False, block.outermost
@@ -234,7 +236,7 @@ class Batch:
                 f"The batch {id} of the first try was stored, though its block did not end well. Batch.get({id}) tells how "
                 "far it is, and opens it again."
             )
-        if batch_ends.open_again(id):
+        if finish.open_again(id):
             return True
         if sql.FIND.row(id=id) is not None:
             raise BatchFinished(f"The batch {id} has ended: nothing can be added to it.")
@@ -259,7 +261,7 @@ class Batch:
                     "was closed. Put `with atomic():` around what may fail."
                 )
             if remains:
-                batch_hooks.adopt_hooks(block, self._earlier_hooks, self._callback_queue())
+                hooks.adopt_hooks(block, self._earlier_hooks, self._callback_queue())
             if block.id is not None and remains:
                 lifecycle.let_in_after_commit((), (), [block.id])  # One without members has ended.
         except BaseException as raised:
@@ -275,7 +277,7 @@ class Batch:
 
     async def __aenter__(self) -> Batch:
         # Under async_to_sync() the calling thread may be inside a transaction, which defers the block's hooks.
-        earlier_hooks = await sync_to_async(batch_hooks.hook_counts, thread_sensitive=True)()
+        earlier_hooks = await sync_to_async(hooks.hook_counts, thread_sensitive=True)()
         current.set(self._begin(keeps=True))
         self._earlier_hooks = earlier_hooks
         return self

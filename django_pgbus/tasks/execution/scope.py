@@ -19,7 +19,7 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.postgres import cancelling
-from django_pgbus.tasks import programs
+from django_pgbus.tasks.execution import programs
 
 T = TypeVar("T")
 

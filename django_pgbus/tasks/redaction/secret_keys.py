@@ -16,7 +16,7 @@ from typing import Any, Final
 from django.utils.crypto import constant_time_compare, salted_hmac
 
 from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.tasks.scrubbing import MASK, SHORTEST_SECRET, Scrubber, strings_in
+from django_pgbus.tasks.redaction.scrubbing import MASK, SHORTEST_SECRET, Scrubber, strings_in
 
 PREFIX: Final = "masked:"
 _FRAGMENT: Final = 8  # characters of a secret that count as a part of it, as in token[:8]

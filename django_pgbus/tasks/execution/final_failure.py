@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from django_pgbus import signals
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import sentry
-from django_pgbus.tasks.failures import describe
+from django_pgbus.tasks.execution import sentry
+from django_pgbus.tasks.execution.failures import describe
 
 
 def announce(delivery: Delivery, error: BaseException, reason: str) -> None:

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayloadType
 from django_pgbus.reprs import shorten
-from django_pgbus.tasks import hints
 from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.enqueueing import hints
 
 MOST_CACHED_NAMES: Final = 50  # Calls with more keyword arguments would make the cache large.
 

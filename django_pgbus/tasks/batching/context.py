@@ -18,13 +18,14 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchError, BatchFinished, JobNotUnique
-from django_pgbus.tasks import batch_ends, outcomes, results
+from django_pgbus.tasks import outcomes, results
+from django_pgbus.tasks.batching import finish
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.payload import Payload
 from django_pgbus.tasks.sql import GIVE_IDS, SERVER
 
 if TYPE_CHECKING:
-    from django_pgbus.tasks.batch import Batch
+    from django_pgbus.tasks.batching.batch import Batch
 
 current: ContextVar[Block | None] = ContextVar("pgbus_block", default=None)
 
@@ -81,7 +82,7 @@ class Block:
         """Open a transaction in which a hook adds members; raises BatchFinished if it is too late for that."""
         assert self.id is not None
         with transaction.atomic(using=database()):
-            if not batch_ends.open_again(self.id):
+            if not finish.open_again(self.id):
                 raise BatchFinished(
                     f"An on_commit hook cannot add jobs to batch {self.id}: the batch has ended or was rolled back. "
                     "Enqueue them directly in the batch's block."

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
-from django_pgbus.tasks import scope
+from django_pgbus.tasks.execution import scope
 
 HARD_MARGIN: Final = 10.0  # seconds between the soft limit and the end of the process
 EXIT_TIME: Final = 10.0  # seconds that a process has to exit by itself after it has found a stuck run

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
-from django_pgbus.tasks.failures import Scrub, describe
+from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.policy import Backoff
 
 # Thirty years: beyond it a number is a mistake, and dates come to an end.

@@ -33,9 +33,12 @@ from django_pgbus.postgres.patience import all_or_each, wait_at_most
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Delivery, Level, Token, token_arrays
-from django_pgbus.tasks import batch_ends, constraints, event_claims, final_failure
+from django_pgbus.tasks import constraints
+from django_pgbus.tasks.batching import finish
 from django_pgbus.tasks.constraints import Constraints
-from django_pgbus.tasks.entrance import Entrance, Entrant
+from django_pgbus.tasks.execution import final_failure
+from django_pgbus.tasks.lifecycle import event_claims
+from django_pgbus.tasks.lifecycle.admission import Entrance, Entrant
 from django_pgbus.tasks.outcomes import (
     Discarded,
     Enqueued,
@@ -257,7 +260,7 @@ def finish_batches(ids: Iterable[int]) -> int:
 
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
-    finished, freed = batch_ends.finish(ids)
+    finished, freed = finish.finish(ids)
     let_in_after_commit((), freed)
     return finished
 
@@ -268,7 +271,7 @@ def repair_batches(ids: Iterable[int]) -> int:
 
     Each is a transaction of its own. Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
-    return finish_batches(batch_ends.count_lost(ids))
+    return finish_batches(finish.count_lost(ids))
 
 
 def _let_in_for_keys(wanted: set[str]) -> list[Any]:
@@ -983,7 +986,7 @@ def fail_timed_out(
     current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
     if not current:
         return None
-    from django_pgbus.tasks import backoff
+    from django_pgbus.tasks.execution import backoff
 
     error = json.dumps(
         {

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
-from django_pgbus.tasks.failures import describe, path_of
+from django_pgbus.tasks.execution.failures import describe, path_of
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
 NOT_RETRIED: Final = "The function has already returned, so the job is not retried."

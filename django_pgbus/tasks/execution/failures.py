@@ -9,7 +9,7 @@ from functools import cache, partial
 from typing import Final, TypeVar
 
 from django_pgbus.postgres.encoding import storable
-from django_pgbus.tasks.stand_in import own_frames, stand_in
+from django_pgbus.tasks.execution.exception_copy import own_frames, stand_in
 
 T = TypeVar("T")
 Scrub = Callable[[str], str]

@@ -1,0 +1,1 @@
+"""Keep sensitive arguments out of tracebacks, lock keys and payloads that operators see."""
