@@ -27,7 +27,7 @@ class PgbusConfig(AppConfig):
         if django.VERSION < (6, 0) and find_spec("django_tasks") is None:
             return  # E007 says so.
         from django_pgbus.events import running as events  # noqa: F401
-        from django_pgbus.streams import running as streams  # noqa: F401
+        from django_pgbus.streams.consuming import running as streams  # noqa: F401
         from django_pgbus.worker import fixtures
 
         fixtures.connect()

@@ -30,7 +30,7 @@ from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues.stats import LIMIT, Count
-from django_pgbus.streams import exceptions, stats
+from django_pgbus.streams import retry_entries, stats
 from django_pgbus.streams.states import FailedEntry, StreamState
 from django_pgbus.tasks.results import parsed_id
 
@@ -103,7 +103,7 @@ class Redrive(EntryDecision):
 
     def do(self, ids: Sequence[int], log: Log) -> int:
         """Redrive them."""
-        return exceptions.redrive(ids, by=log.by)
+        return retry_entries.redrive(ids, by=log.by)
 
     def ask(self, found: Chosen) -> dict[str, Any]:
         """Return the text that names how many."""
@@ -127,7 +127,7 @@ class Discard(EntryDecision):
 
     def do(self, ids: Sequence[int], log: Log) -> int:
         """Discard them."""
-        return exceptions.discard(ids, by=log.by)
+        return retry_entries.discard(ids, by=log.by)
 
     def ask(self, found: Chosen) -> dict[str, Any]:
         """Return the text that names how many."""
@@ -186,7 +186,7 @@ class RedriveDead(DeadDecision):
 
     def do(self, ids: Sequence[int], log: Log) -> int:
         """Redrive them."""
-        return exceptions.redrive(ids, by=log.by)
+        return retry_entries.redrive(ids, by=log.by)
 
     def ask(self, found: Group) -> dict[str, Any]:
         """Return the text that names how many."""
@@ -207,7 +207,7 @@ class DiscardDead(DeadDecision):
 
     def do(self, ids: Sequence[int], log: Log) -> int:
         """Discard them."""
-        return exceptions.discard(ids, by=log.by)
+        return retry_entries.discard(ids, by=log.by)
 
     def ask(self, found: Group) -> dict[str, Any]:
         """Return the text that names how many."""

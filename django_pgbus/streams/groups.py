@@ -16,8 +16,8 @@ from django_pgbus.postgres import retrying
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import logs, logs_sql, partitions, retention_lock, sql
 from django_pgbus.streams.consumers import Consumer, Start, consumers
-from django_pgbus.streams.fence import FENCE
-from django_pgbus.streams.leases import GroupId
+from django_pgbus.streams.consuming.fence import FENCE
+from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import ensure
 

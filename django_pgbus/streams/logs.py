@@ -23,9 +23,9 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions, retention_lock
+from django_pgbus.streams.headroom import Room
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.partitions import run
-from django_pgbus.streams.room import Room
 
 PARTITION_SIZE: Final = 10_000_000  # positions
 REMEMBERED: Final = 5.0  # seconds

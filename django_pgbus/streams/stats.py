@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from django_pgbus.queues.stats import LIMIT, Count
 from django_pgbus.streams import stats_sql
-from django_pgbus.streams.fence import FENCE
+from django_pgbus.streams.consuming.fence import FENCE
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.states import (
     Alarms,

@@ -16,8 +16,8 @@ from django_pgbus.events.handlers import Handler, event_queue
 from django_pgbus.events.running import event_of, opened
 from django_pgbus.events.topics import compiled, matches
 from django_pgbus.queues.message import Delivery
+from django_pgbus.streams.consuming.running import entry_in
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.running import entry_in
 from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.payload import decode_value, encode_value
 from django_pgbus.tasks.policy import Policy

@@ -20,13 +20,14 @@ from django.db import connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.streams import exceptions, groups, handling, keys, leases, retries, routing
+from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer, consumers
+from django_pgbus.streams.consuming import handling, keys, leases, retries, routing
+from django_pgbus.streams.consuming.fence import Fence, check_session
+from django_pgbus.streams.consuming.leases import GroupId, Range
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.fence import Fence, check_session
-from django_pgbus.streams.leases import GroupId, Range
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.streams.stream import Stream
 from django_pgbus.tasks.discovery import autodiscover
 from django_pgbus.testing import sql
@@ -160,7 +161,7 @@ class _Following:
     def _next_alone(self) -> Alone | None:
         if self.include_delayed:
             sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
-        found = exceptions.claim(self.group, limit=1, token=uuid.uuid4(), lease=get_settings().VISIBILITY_TIMEOUT)
+        found = retry_entries.claim(self.group, limit=1, token=uuid.uuid4(), lease=get_settings().VISIBILITY_TIMEOUT)
         return found[0] if found else None
 
     # --- handling -----------------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ from django.db import connection
 from django_pgbus import Stream
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog
 from django_pgbus.streams import logs
-from django_pgbus.streams.fence import FENCE
+from django_pgbus.streams.consuming.fence import FENCE
 from django_pgbus.streams.stream import streams
 from tests.admin.rows import TRACEBACK, now
 

@@ -17,7 +17,8 @@ from django.test.utils import isolate_apps
 from django_pgbus import Stream
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.queues.models import JsonDocument
-from django_pgbus.streams import leases, logs, partitions
+from django_pgbus.streams import logs, partitions
+from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.log_statement import log_table
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, without

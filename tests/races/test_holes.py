@@ -13,7 +13,7 @@ from django.db import connection, connections
 
 from django_pgbus.postgres.own_connection import PIN_PLANS, own_connection
 from django_pgbus.streams import partitions
-from django_pgbus.streams.fence import Fence
+from django_pgbus.streams.consuming.fence import Fence
 from tests.line import COMMITTED
 from tests.races.guards import at_the_same_time, fails_if, without
 from tests.sessions import PATIENCE, execute, sessions, until

@@ -16,8 +16,9 @@ from django.db import transaction
 
 from django_pgbus.models import EntryException, KeyLease, RangeLease
 from django_pgbus.postgres import Statement
-from django_pgbus.streams import groups, handling, leases, sql
-from django_pgbus.streams.leases import Failure
+from django_pgbus.streams import groups, sql
+from django_pgbus.streams.consuming import handling, leases
+from django_pgbus.streams.consuming.leases import Failure
 from tests.line import COMMITTED
 from tests.races.guards import at_once, fails_if, waits, without
 from tests.sessions import execute, sessions

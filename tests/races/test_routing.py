@@ -9,8 +9,9 @@ from collections.abc import Iterator
 import pytest
 
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.streams import groups, routing, sql
+from django_pgbus.streams import groups, sql
 from django_pgbus.streams.consumers import Consumer, consumers
+from django_pgbus.streams.consuming import routing
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, waits, without
 from tests.sessions import execute, sessions

@@ -11,8 +11,9 @@ from django.contrib.auth.models import Group
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import exceptions, groups, leases, retries, sql
-from django_pgbus.streams.exceptions import Alone
+from django_pgbus.streams import groups, retry_entries, sql
+from django_pgbus.streams.consuming import leases, retries
+from django_pgbus.streams.retry_entries import Alone
 from tests.architecture.plans import explained
 from tests.races.guards import fails_if, without
 from tests.races.test_stream_keys import (  # noqa: F401
@@ -37,7 +38,7 @@ BOTH = pytest.mark.parametrize("transactional", [False, True], ids=["", "transac
 
 
 def claimed(worker: Worker) -> list[Alone]:
-    return exceptions.claim(worker.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
+    return retry_entries.claim(worker.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
 
 
 def handled(worker: Worker, alone: Alone, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
@@ -129,12 +130,12 @@ def test_a_backlog_ends_at_one_that_has_failed_before():
 
 def test_a_backlog_whose_process_ended_is_tried_one_by_one_and_has_used_no_attempt():
     one, other = a_backlog()
-    exceptions.gather_backlog(claimed(one)[0], 3)
+    retry_entries.gather_backlog(claimed(one)[0], 3)
     assert other.alone() == []
     lapse()
     assert (other.alone(), seen) == ([2], [2])
     assert set(waiting().values()) == {("ready", "a", 0)}
-    (third,) = exceptions.claim_next(other.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
+    (third,) = retry_entries.claim_next(other.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
     handled(other, third)
     assert (other.alone(), other.alone(), seen) == ([4], [5], [2, 3, 4, 5, 6])
 
@@ -145,7 +146,7 @@ def test_who_has_lost_the_first_gathers_nothing():
     (lost,) = claimed(one)
     lapse()
     claimed(other)
-    assert exceptions.gather_backlog(lost, 10) == []
+    assert retry_entries.gather_backlog(lost, 10) == []
 
 
 @fails_if(without("streams.END_BACKLOG", ("(SELECT count(*) FROM mine) = cardinality(%(ids)s::bigint[])", "true")))
@@ -183,7 +184,7 @@ def test_a_group_that_is_paused_gathers_nothing():
 def test_a_beat_sees_that_the_first_of_a_backlog_is_lost():
     one, other = a_backlog()
     (first,) = claimed(one)
-    exceptions.gather_backlog(first, 10)
+    retry_entries.gather_backlog(first, 10)
     assert leases.renew(first.holds, 30.0) == set()
     lapse()
     claimed(other)
@@ -225,7 +226,7 @@ def test_a_look_at_the_first_of_a_key_does_not_read_those_behind_it(name, payloa
         [one.claimer.group.id, payload],
     )
     execute("ANALYZE pgbus_stream_exceptions")
-    (first,) = exceptions.claim_next(one.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
+    (first,) = retry_entries.claim_next(one.claimer.group, ["a"], token=uuid.uuid4(), lease=30.0)
     params = {"group": first.group.id, "id": first.id, "ids": [], "token": first.token, "key": "a"}
     nodes = explained(getattr(sql, name).sql, params, analyze=True)
     assert max(plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0) for plan in nodes) < 5
@@ -233,8 +234,8 @@ def test_a_look_at_the_first_of_a_key_does_not_read_those_behind_it(name, payloa
 
 def test_a_person_discards_nothing_of_a_backlog_that_runs():
     one, _ = a_backlog()
-    exceptions.gather_backlog(claimed(one)[0], 3)
-    assert exceptions.discard(EntryException.objects.values_list("id", flat=True)) == 2
+    retry_entries.gather_backlog(claimed(one)[0], 3)
+    assert retry_entries.discard(EntryException.objects.values_list("id", flat=True)) == 2
     assert sorted(waiting()) == [2, 3, 4]
 
 
@@ -260,7 +261,7 @@ def a_dead_letter() -> tuple[Worker, Worker]:
 
 
 def redrive() -> None:
-    assert exceptions.redrive([EntryException.objects.get(position=1).id]) == 1
+    assert retry_entries.redrive([EntryException.objects.get(position=1).id]) == 1
 
 
 @fails_if(without("streams.IS_ITS_TURN", ("later.until >= statement_timestamp()", "false")))
@@ -309,7 +310,7 @@ def test_an_entry_that_was_claimed_across_a_redrive_lets_the_redriven_one_go_fir
         (second,) = claiming.do(claimed, one)
         redrive()
         (first,) = claimed(other)
-        assert exceptions.is_its_turn(first), "it cannot see the other claim yet"
+        assert retry_entries.is_its_turn(first), "it cannot see the other claim yet"
         claiming.commit()
     assert (handled(one, second), seen) == ("waits", [])
 

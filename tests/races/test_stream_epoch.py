@@ -15,8 +15,9 @@ from django.db import connection, transaction
 
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.postgres import Statement
-from django_pgbus.streams import groups, leases, logs, sql
-from django_pgbus.streams.fence import check_session
+from django_pgbus.streams import groups, logs, sql
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.log_statement import log_table
 from tests.line import COMMITTED
 from tests.races.guards import at_the_same_time, fails_if, without

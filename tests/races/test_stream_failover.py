@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from django_pgbus.streams import exceptions, groups, leases, routing, sql
-from django_pgbus.streams.leases import Failure
+from django_pgbus.streams import groups, retry_entries, sql
+from django_pgbus.streams.consuming import leases, routing
+from django_pgbus.streams.consuming.leases import Failure
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, without
 from tests.races.test_stream_backlogs import a_backlog, claimed
@@ -132,11 +133,13 @@ def test_a_range_neither_renews_nor_ends_another_with_its_id():
 def test_an_entry_neither_renews_nor_ends_another_with_its_id():
     one, _ = a_backlog()
     (old,) = claimed(one)
-    exceptions.gather_backlog(old, 10)
+    retry_entries.gather_backlog(old, 10)
     execute("UPDATE pgbus_stream_exceptions SET token = gen_random_uuid()")
     before = execute("SELECT * FROM pgbus_stream_exceptions ORDER BY id")
     assert leases.renew(old.holds, 3600.0) == set(old.holds)
-    assert not any([exceptions.begin(old), exceptions.done(old), exceptions.hand_back(old), exceptions.release(old)])
-    assert not exceptions.end_backlog(old, 6, [])
-    assert not exceptions.give_up(old, exception="", traceback="")
+    assert not any(
+        [retry_entries.begin(old), retry_entries.done(old), retry_entries.hand_back(old), retry_entries.release(old)]
+    )
+    assert not retry_entries.end_backlog(old, 6, [])
+    assert not retry_entries.give_up(old, exception="", traceback="")
     assert execute("SELECT * FROM pgbus_stream_exceptions ORDER BY id") == before

@@ -12,7 +12,8 @@ import pytest
 from django.db import OperationalError, connection, transaction
 
 from django_pgbus import Stream
-from django_pgbus.streams import keys, leases, partitions
+from django_pgbus.streams import partitions
+from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.worker.loops.streams import Follower
 from tests.line import COMMITTED

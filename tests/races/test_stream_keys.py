@@ -11,10 +11,11 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.models import EntryException
-from django_pgbus.streams import exceptions, groups, handling, keys, leases, retries, sql
+from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.handling import Handled
-from django_pgbus.streams.leases import Range
+from django_pgbus.streams.consuming import handling, keys, leases, retries
+from django_pgbus.streams.consuming.handling import Handled
+from django_pgbus.streams.consuming.leases import Range
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, waits, without
 from tests.sessions import execute, sessions
@@ -117,7 +118,7 @@ class Worker:
 
     def alone(self) -> list[int]:
         """Handle what is due on its own, and return what that was."""
-        found = exceptions.claim(self.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
+        found = retry_entries.claim(self.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
         for one in found:
             retries.handle_alone(self.consumer, one, Around())
         return [one.position for one in found]
@@ -257,7 +258,7 @@ def test_an_entry_that_runs_holds_back_later_ones_of_its_key():
     one, other = two_workers("aaaa")
     broken.add(1)
     one.handle(one.claim())
-    running = exceptions.claim(one.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
+    running = retry_entries.claim(one.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
     assert [alone.position for alone in running] == [1]
     assert other.alone() == []
     execute("UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 s' WHERE until IS NOT NULL")
@@ -268,7 +269,7 @@ def test_an_entry_that_runs_holds_back_later_ones_of_its_key():
 
 
 def next_of(worker: Worker, *wanted: str) -> list[Any]:
-    return exceptions.claim_next(worker.claimer.group, wanted, token=uuid.uuid4(), lease=30.0)
+    return retry_entries.claim_next(worker.claimer.group, wanted, token=uuid.uuid4(), lease=30.0)
 
 
 @fails_if(

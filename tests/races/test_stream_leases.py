@@ -12,7 +12,8 @@ import pytest
 
 from django_pgbus import signals
 from django_pgbus.models import EntryException
-from django_pgbus.streams import exceptions, groups, handling
+from django_pgbus.streams import groups, retry_entries
+from django_pgbus.streams.consuming import handling
 from tests.races.test_stream_backlogs import BOTH, a_backlog, claimed, handled
 from tests.races.test_stream_keys import Around, _only_these, broken, seen, takes, waiting  # noqa: F401
 from tests.sessions import execute, sessions, until
@@ -143,15 +144,15 @@ def test_a_backlog_that_was_rewound_while_its_connection_was_lost_is_reported_lo
 def test_a_backlog_whose_end_was_not_answered_reports_only_a_stored_dead_letter(committed, monkeypatch):
     one, _ = a_backlog()
     broken.add(4)
-    end = exceptions.end_backlog
+    end = retry_entries.end_backlog
 
     def unanswered(*args):
-        monkeypatch.setattr(exceptions, "end_backlog", end)
+        monkeypatch.setattr(retry_entries, "end_backlog", end)
         end(*args) if committed else groups.rewind("ledger", "totals", 1)
         cut_connection()
         execute("SELECT 1")
 
-    monkeypatch.setattr(exceptions, "end_backlog", unanswered)
+    monkeypatch.setattr(retry_entries, "end_backlog", unanswered)
     outcome = handled(one, claimed(one)[0], max_attempts=1)
     assert outcome.lost is not committed
     assert len(outcome.failures) == EntryException.objects.filter(status="dead").count() == committed

@@ -10,10 +10,11 @@ from typing import Any
 
 from django_pgbus import Stream
 from django_pgbus.models import StreamLog
-from django_pgbus.streams import groups, leases, logs
+from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consumers import Consumer, consume, consumers
-from django_pgbus.streams.fence import Fence, check_session
-from django_pgbus.streams.leases import Claim, GroupId, Range
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.fence import Fence, check_session
+from django_pgbus.streams.consuming.leases import Claim, GroupId, Range
 from django_pgbus.streams.stream import streams
 from tests.sessions import execute
 

@@ -19,9 +19,10 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
 from django_pgbus import Stream
-from django_pgbus.streams import exceptions, groups, leases, partitions, routing
+from django_pgbus.streams import groups, partitions, retry_entries
 from django_pgbus.streams.consumers import consumers
-from django_pgbus.streams.leases import Failure, Range
+from django_pgbus.streams.consuming import leases, routing
+from django_pgbus.streams.consuming.leases import Failure, Range
 from django_pgbus.streams.log_statement import log_table
 from tests.line import COMMITTED
 from tests.races.guards import waits
@@ -298,7 +299,7 @@ class Machine(RuleBasedStateMachine):
             execute(
                 "UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 s' WHERE until IS NOT NULL"
             )
-        self.alone += exceptions.claim(self.claimers[0].group, limit=3, token=uuid.uuid4(), lease=30.0)
+        self.alone += retry_entries.claim(self.claimers[0].group, limit=3, token=uuid.uuid4(), lease=30.0)
         if how == "nothing":
             return
         alone, self.alone = self.alone, []
@@ -307,9 +308,11 @@ class Machine(RuleBasedStateMachine):
                 "SELECT count(*) FROM pgbus_stream_exceptions WHERE id = %s AND token = %s", [one.id, one.token]
             )
             if how == "put off":
-                ended = exceptions.put_off(one, 0.0, exception="", traceback="")
+                ended = retry_entries.put_off(one, 0.0, exception="", traceback="")
             else:
-                ended = exceptions.done(one) if how == "done" else exceptions.give_up(one, exception="", traceback="")
+                ended = (
+                    retry_entries.done(one) if how == "done" else retry_entries.give_up(one, exception="", traceback="")
+                )
             assert ended == bool(mine)
             if mine and how != "put off":
                 assert self.state[one.position] == "failed"

@@ -22,7 +22,7 @@ from django.test import override_settings
 from django_pgbus import Entry, signals
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, RangeLease
 from django_pgbus.queues import wake
-from django_pgbus.streams import exceptions, groups, logs
+from django_pgbus.streams import groups, logs, retry_entries
 from django_pgbus.tasks.execution import runnable
 from django_pgbus.worker.loops import streams as loop_streams
 from tests.events.test_publishing import heard
@@ -784,15 +784,15 @@ def a_dead_letter(**options: Any) -> EntryException:
 def test_a_dead_letter_that_is_redriven_has_all_its_attempts_again():
     letter = a_dead_letter()
     calls, _kept = heard(signals.entries_redriven)
-    assert exceptions.redrive([letter.id, 4711], by="anna") == 1
+    assert retry_entries.redrive([letter.id, 4711], by="anna") == 1
     assert calls == [{"count": 1, "by": "anna"}]
-    assert exceptions.redrive([letter.id]) == 0, "it is no dead letter now"
+    assert retry_entries.redrive([letter.id]) == 0, "it is no dead letter now"
     assert follow() == 1
     assert letter.handler.seen == [(1, 1), (1, 2)]
     (again,) = failed()
     assert (again.status, again.attempts) == ("dead", 2)
     letter.handler.broken.clear()
-    assert exceptions.redrive([again.id]) == 1
+    assert retry_entries.redrive([again.id]) == 1
     assert follow() == 0
     all_done(2)
 
@@ -801,7 +801,7 @@ def test_a_dead_letter_is_redriven_from_its_copy_where_the_log_has_dropped_its_e
     letter = a_dead_letter()
     letter.handler.broken.clear()
     execute(f"DELETE FROM pgbus_stream_{groups.find('ledger', 'totals').stream}")
-    assert exceptions.redrive([letter.id]) == 1
+    assert retry_entries.redrive([letter.id]) == 1
     assert follow() == 0
     assert letter.handler.seen == [(1, 1)]
     assert not failed()
@@ -810,8 +810,8 @@ def test_a_dead_letter_is_redriven_from_its_copy_where_the_log_has_dropped_its_e
 def test_what_is_discarded_is_done_with():
     letter = a_dead_letter()
     calls, _kept = heard(signals.entries_discarded)
-    assert exceptions.discard([letter.id], by="anna") == 1
-    assert exceptions.discard([letter.id]) == 0
+    assert retry_entries.discard([letter.id], by="anna") == 1
+    assert retry_entries.discard([letter.id]) == 0
     assert calls == [{"count": 1, "by": "anna"}]
     assert follow() == 0
     assert letter.handler.seen == []
@@ -830,7 +830,7 @@ def test_an_entry_that_waits_for_its_next_attempt_can_be_discarded():
     follow()
     assert cursor() == (2, 0)
     (waits,) = failed()
-    assert exceptions.discard([waits.id]) == 1
+    assert retry_entries.discard([waits.id]) == 1
     groups.roll_forward()
     all_done(2)
 
@@ -872,7 +872,7 @@ def test_only_a_run_that_has_begun_counts_as_an_attempt():
             "UPDATE pgbus_stream_exceptions"
             " SET due_at = statement_timestamp(), until = statement_timestamp() - interval '1 second'"
         )
-        assert len(exceptions.claim(group, limit=20, token=uuid.uuid4(), lease=30.0)) == 20
+        assert len(retry_entries.claim(group, limit=20, token=uuid.uuid4(), lease=30.0)) == 20
     execute("UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 second'")
     assert follow() == 0
     assert seen[20:] == [(n, 2) for n in range(1, 21)]
@@ -929,7 +929,7 @@ def test_entries_of_a_key_are_done_in_order_also_where_one_fails(size, transacti
 
 def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
     """Let a search that finds an entry on its own count as slow, and return a list of the positions that searches found."""
-    search, positions = exceptions.claim, []
+    search, positions = retry_entries.claim, []
 
     def searched(*args, **kwargs):
         found = search(*args, **kwargs)
@@ -938,7 +938,7 @@ def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
         return found
 
     monkeypatch.setattr(loop_streams, "SEARCH_RESTS", mock.MagicMock(__mul__=lambda self, took: seconds))
-    monkeypatch.setattr(exceptions, "claim", searched)
+    monkeypatch.setattr(retry_entries, "claim", searched)
     return positions
 
 
@@ -970,14 +970,14 @@ def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkey
     a_stream(entries=entries)
     done = failing_at_first(entries)
     after_a_find_the_search_rests(monkeypatch, 3600)
-    search, began_at = exceptions.claim, []
+    search, began_at = retry_entries.claim, []
 
     def searched(group, *, after, **more):
         found = search(group, after=after, **more)
         began_at.extend([after] if found else [])
         return found
 
-    monkeypatch.setattr(exceptions, "claim", searched)
+    monkeypatch.setattr(retry_entries, "claim", searched)
     with a_worker(**FOLLOW):
         until(lambda: len(done) == entries)
     assert began_at == [0, loop_streams.ALONE, 2 * loop_streams.ALONE]
@@ -1401,7 +1401,7 @@ def searching(monkeypatch):
     a_stream()
     now = [1000.0]
     monkeypatch.setattr(loop_streams, "time", mock.Mock(monotonic=lambda: now[0]))
-    monkeypatch.setattr(exceptions, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
+    monkeypatch.setattr(retry_entries, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
     calls = dict.fromkeys(["watch", "armed", "told", "lost"], mock.Mock())
     one = loop_streams.Follower(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
     one._find_groups()

@@ -12,9 +12,10 @@ from django.contrib.auth.models import Group
 from django.db import IntegrityError, OperationalError, connection, transaction
 
 from django_pgbus.models import EntryException, Message, StreamLog
-from django_pgbus.streams import groups, handling, leases, logs
+from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consumers import consume, consumers
-from django_pgbus.streams.leases import Failure
+from django_pgbus.streams.consuming import handling, leases
+from django_pgbus.streams.consuming.leases import Failure
 from django_pgbus.worker.loops.streams import HUNT_PAUSE
 from tests.line import long_up  # noqa: F401
 from tests.races.test_ranges import Calm

@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus.models import EntryException
 from django_pgbus.postgres import encoding
-from django_pgbus.streams import handling
+from django_pgbus.streams.consuming import handling
 from django_pgbus.testing import consume_stream
 from tests.sessions import execute
 from tests.streams.following import a_group, a_stream, nothing_declared

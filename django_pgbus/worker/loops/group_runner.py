@@ -16,12 +16,13 @@ from django.core.cache import caches
 from django.db import connections
 
 from django_pgbus.queues import proxy_renewals
-from django_pgbus.streams import exceptions, handling, retries
+from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.fence import Fence
-from django_pgbus.streams.handling import Handled
-from django_pgbus.streams.leases import GroupId, Range
+from django_pgbus.streams.consuming import handling, retries
+from django_pgbus.streams.consuming.fence import Fence
+from django_pgbus.streams.consuming.handling import Handled
+from django_pgbus.streams.consuming.leases import GroupId, Range
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution.executor import announce
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
@@ -209,6 +210,6 @@ class Lane:
                 return Handled(upto=what.low)
             return handling.handle(self.consumer, what, self, job.keys)
         if self.stopping() and not what.is_lost:
-            exceptions.hand_back(what)
+            retry_entries.hand_back(what)
             return None
         return retries.handle_alone(self.consumer, what, self)

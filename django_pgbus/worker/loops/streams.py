@@ -20,11 +20,12 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
-from django_pgbus.streams import exceptions, groups, handling, keys, leases, logs, routing, sql
+from django_pgbus.streams import groups, logs, retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.fence import check_session
-from django_pgbus.streams.leases import TAKEN_APART_AFTER, Failure, Lease, Range
+from django_pgbus.streams.consuming import handling, keys, leases, routing
+from django_pgbus.streams.consuming.fence import check_session
+from django_pgbus.streams.consuming.leases import TAKEN_APART_AFTER, Failure, Lease, Range
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import FIRST_BACKOFF, backoff
@@ -505,11 +506,13 @@ class Follower(ConnectedLoop):
             lane.freed_keys.clear()
         if anew or lane.searched_to:
             after = 0 if anew else lane.searched_to
-            found = exceptions.claim(lane.group, after=after, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease)
+            found = retry_entries.claim(
+                lane.group, after=after, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease
+            )
             lane.searched_to = found[-1].position if len(found) == ALONE else 0
         else:
             freed, lane.freed_keys = lane.freed_keys, set()
-            found = exceptions.claim_next(lane.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
+            found = retry_entries.claim_next(lane.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
         if not anew:
             lane.due_at = min(lane.due_at, lane.searches_at)
         elif (took := time.monotonic() - sent) > SLOW_SEARCH:
@@ -597,7 +600,7 @@ class Follower(ConnectedLoop):
         else:
             lost, unknown = handled == "lost", handled == "unknown"
         if lost or unknown:  # Like a range, what is left of it need not wait for its lease to expire.
-            exceptions.release(what)
+            retry_entries.release(what)
         self._is_done(lane, what, ended=not lost)
         if what.key is not None:
             lane.freed_keys.add(what.key)

@@ -22,7 +22,7 @@ from typing import ClassVar, Final
 from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.streams import leases
+from django_pgbus.streams.consuming import leases
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.vitals import Vitals
 from django_pgbus.worker.loops.connected import ConnectedLoop

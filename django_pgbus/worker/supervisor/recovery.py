@@ -23,7 +23,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.queues import queue
-from django_pgbus.streams import leases
+from django_pgbus.streams.consuming import leases
 from django_pgbus.tasks import lifecycle, outcomes, sweeps
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.base import Loop, backoff

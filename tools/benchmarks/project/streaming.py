@@ -12,9 +12,10 @@ from typing import Any
 from django.db import connection, connections, transaction
 
 from django_pgbus.postgres.own_connection import PIN_PLANS, SETTLED_IN, own_connection, prepare_statements
-from django_pgbus.streams import groups, leases, partitions
+from django_pgbus.streams import groups, partitions
 from django_pgbus.streams.consumers import consumers
-from django_pgbus.streams.fence import Fence, check_session
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.worker.loops.streams import RELAXED
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver

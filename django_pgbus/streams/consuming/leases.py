@@ -17,7 +17,7 @@ from typing import Any, Final
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.queues import proxy_renewals
 from django_pgbus.streams import sql
-from django_pgbus.streams.fence import FENCE, Fence
+from django_pgbus.streams.consuming.fence import FENCE, Fence
 from django_pgbus.streams.partitions import is_alone
 
 Row = tuple[int, int, str]  # position, microseconds since 1970, payload

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from django_pgbus.streams import sql
-from django_pgbus.streams.leases import GroupId
+from django_pgbus.streams.consuming.leases import GroupId
 
 
 @dataclass(slots=True)

@@ -27,8 +27,10 @@ from django_pgbus.postgres.after_commit import keep_hooks_apart
 from django_pgbus.postgres.encoding import first_missing, storable
 from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.postgres.leftovers import guarded
-from django_pgbus.streams import exceptions, keys, leases
-from django_pgbus.streams.calling import (
+from django_pgbus.streams import retry_entries
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming import keys, leases
+from django_pgbus.streams.consuming.calling import (
     Surroundings,
     call,
     described,
@@ -37,11 +39,10 @@ from django_pgbus.streams.calling import (
     lost_transaction,
     scrub_of,
 )
-from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming.leases import Failure, Range, Row
+from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.leases import Failure, Range, Row
-from django_pgbus.streams.traced import traced
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution import backoff
 
 CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of another one
@@ -98,7 +99,7 @@ class Run:
     def end(self, result: Handled) -> bool:
         """Enter what became of it; return False if its lease was lost."""
         if isinstance(self.held, Alone):
-            return exceptions.end_backlog(self.held, result.upto, result.failures)
+            return retry_entries.end_backlog(self.held, result.upto, result.failures)
         if self.stopped_at is None:
             return leases.commit(self.held.token, result.failures)
         return leases.hand_back(self.held.token, result.upto, result.failures)

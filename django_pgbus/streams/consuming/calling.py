@@ -18,9 +18,9 @@ from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.leftovers import as_it_was
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming.leases import Range, Row
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.leases import Range, Row
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.executor import announce
@@ -31,7 +31,7 @@ from django_pgbus.tasks.redaction.payload_keys import secrets_in
 STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
 LOOK_AT_LEASE: Final = 0.05  # seconds between two looks whether an async run has lost it
 # The modules whose frames are left out at the top of a stored traceback.
-OUR_FRAMES: Final = (__name__, "django_pgbus.streams.handling", "django_pgbus.streams.retries")
+OUR_FRAMES: Final = (__name__, "django_pgbus.streams.consuming.handling", "django_pgbus.streams.consuming.retries")
 
 
 class Surroundings(Protocol):

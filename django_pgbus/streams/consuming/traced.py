@@ -7,8 +7,8 @@ from functools import wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.leases import Range
+from django_pgbus.streams.consuming.leases import Range
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks import tracing
 
 P = ParamSpec("P")

@@ -19,8 +19,10 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.after_commit import keep_hooks_apart
-from django_pgbus.streams import exceptions, leases
-from django_pgbus.streams.calling import (
+from django_pgbus.streams import retry_entries
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.calling import (
     Surroundings,
     call,
     described,
@@ -29,12 +31,11 @@ from django_pgbus.streams.calling import (
     lost_transaction,
     scrub_of,
 )
-from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming.handling import Handled, LeaseLost, Run, in_transaction
+from django_pgbus.streams.consuming.leases import Row
+from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.exceptions import Alone
-from django_pgbus.streams.handling import Handled, LeaseLost, Run, in_transaction
-from django_pgbus.streams.leases import Row
-from django_pgbus.streams.traced import traced
+from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.tasks.execution.failures import Described, describe
 
@@ -61,16 +62,16 @@ def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str 
     if alone.attempts > consumer.attempts:  # Its last attempt was counted when it began, and never reported back.
         reason = f"The worker process exited during each of the {alone.attempts - 1} attempts to handle this entry."
         return _bury(consumer, alone, around, describe(RuntimeError(reason)))
-    if not exceptions.is_its_turn(alone):
-        return "waits" if exceptions.hand_back(alone, NOT_ITS_TURN) else "lost"
+    if not retry_entries.is_its_turn(alone):
+        return "waits" if retry_entries.hand_back(alone, NOT_ITS_TURN) else "lost"
     if alone.suspect:
-        exceptions.release_backlog(alone)
-    rows = exceptions.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
+        retry_entries.release_backlog(alone)
+    rows = retry_entries.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
     # If retention has dropped some of the backlog, its leases expire and its entries are tried one by one.
     if rows and len(rows) == len(alone.backlog):
         handled = _handle_backlog(Run(consumer, alone, rows, around, dict.fromkeys(alone.backlog, alone.key)), alone)
         if handled.lost:  # A rewind may have taken only a part of it.
-            exceptions.release_backlog(alone)
+            retry_entries.release_backlog(alone)
         return handled
     return _handle_one(consumer, alone, alone.row, around)
 
@@ -89,7 +90,7 @@ def _handle_backlog(run: Run, alone: Alone) -> Handled:
 
 
 def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings) -> str:
-    if not exceptions.begin(alone) or alone.is_lost:
+    if not retry_entries.begin(alone) or alone.is_lost:
         return "lost"
     entry = Entry(consumer.stream, alone.position, None, row[1], alone.attempts)
     session, committed = None, threading.Event()
@@ -100,7 +101,7 @@ def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings
                 session = connections[database()].connection
                 transaction.on_commit(committed.set, using=database())
                 call(consumer, [entry], alone, around)
-                if not exceptions.done(alone):
+                if not retry_entries.done(alone):
                     raise LeaseLost
                 keep_hooks_apart(connections[database()], partial(hook_failed, consumer, [row]))
             return "done"
@@ -115,7 +116,7 @@ def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings
             connections[database()].close()
             return "unknown"
         return _failed(consumer, alone, around, entry, error)
-    return "done" if _store(alone, around, partial(exceptions.done, alone)) else "lost"
+    return "done" if _store(alone, around, partial(retry_entries.done, alone)) else "lost"
 
 
 def _failed(consumer: Consumer, alone: Alone, around: Surroundings, entry: Entry, error: BaseException) -> str:
@@ -127,7 +128,7 @@ def _failed(consumer: Consumer, alone: Alone, around: Surroundings, entry: Entry
     failure = described(consumer, alone.row, error)
     if delay is None:
         return _bury(consumer, alone, around, failure)
-    write = partial(exceptions.put_off, alone, delay, exception=failure.path, traceback=failure.traceback)
+    write = partial(retry_entries.put_off, alone, delay, exception=failure.path, traceback=failure.traceback)
     if not _store(alone, around, write):
         return "lost"
     signals.entry_failed.send_robust(delay=delay, **_named(consumer, alone, failure))
@@ -135,7 +136,7 @@ def _failed(consumer: Consumer, alone: Alone, around: Surroundings, entry: Entry
 
 
 def _bury(consumer: Consumer, alone: Alone, around: Surroundings, failure: Described) -> str:
-    write = partial(exceptions.give_up, alone, exception=failure.path, traceback=failure.traceback)
+    write = partial(retry_entries.give_up, alone, exception=failure.path, traceback=failure.traceback)
     if not _store(alone, around, write, dead=[alone.position]):
         return "lost"
     signals.entry_dead_lettered.send_robust(**_named(consumer, alone, failure))

@@ -22,12 +22,13 @@ from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.leftovers import guarded
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
-from django_pgbus.streams import exceptions, leases, sql
-from django_pgbus.streams.calling import described
+from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer, route_queue
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.calling import described
+from django_pgbus.streams.consuming.fence import FENCE, Fence
+from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.fence import FENCE, Fence
-from django_pgbus.streams.leases import GroupId
 from django_pgbus.streams.partitions import is_alone
 from django_pgbus.tasks import payload
 
@@ -61,13 +62,13 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
         if held is not None:
             _send(consumer, held.rows)
             leases.commit(held.token)
-        alone = exceptions.claim(group, limit=AT_ONCE, token=uuid.uuid4(), lease=lease)
+        alone = retry_entries.claim(group, limit=AT_ONCE, token=uuid.uuid4(), lease=lease)
         _send(consumer, [one.row for one in alone if one.row is not None])
         for one in alone:
             if one.row is not None:
-                exceptions.done(one)
+                retry_entries.done(one)
             else:
-                exceptions.give_up(
+                retry_entries.give_up(
                     one, exception="builtins.LookupError", traceback="The log does not have it any more."
                 )
     return held is not None or bool(alone)
