@@ -16,8 +16,8 @@ from django_pgbus.concurrency import sql as concurrency_sql
 from django_pgbus.idempotency import sql as idempotency_sql
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import sql, wake
+from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.heartbeat import Held
-from django_pgbus.queues.line import Line
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.tasks import lifecycle

@@ -18,7 +18,7 @@ from django_pgbus.batches import counts
 from django_pgbus.concurrency import sql as limits_sql
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.queues import sql as queues_sql
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult

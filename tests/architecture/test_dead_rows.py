@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from tests.architecture.plans import explained
 from tests.line import COMMITTED, DEFAULT, claim, put, succeed
 from tests.races.test_late_commits import clock, passed_over  # noqa: F401

@@ -7,7 +7,7 @@ from django.db import connection
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from tests.line import COMMITTED, LEASE, claim, holding, long_up, put  # noqa: F401
 from tests.sessions import execute, sessions
 from tests.settings import server_is_shared

@@ -28,7 +28,7 @@ from django_pgbus.models import (
 )
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS

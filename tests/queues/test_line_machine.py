@@ -16,9 +16,9 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
-from django_pgbus.queues import line as line_module
+from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues import wake
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from tests.line import (

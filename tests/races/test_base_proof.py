@@ -15,7 +15,7 @@ import pytest
 from django.db import connection
 
 from django_pgbus.queues import sql
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from tests.line import COMMITTED, DEFAULT, LEASE, changed, claim, claim_one, put, succeed
 from tests.sessions import execute, sessions, until
 

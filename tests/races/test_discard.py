@@ -7,7 +7,7 @@ from django.db import connection
 
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import heartbeat, sql
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor, HandBack
 from django_pgbus.tasks.execution.timeouts import Watch

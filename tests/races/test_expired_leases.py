@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from tests.line import (
     COMMITTED,
     DEFAULT,

@@ -17,7 +17,7 @@ from django_pgbus.concurrency import slots as slot_verbs
 from django_pgbus.idempotency import claims
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
 from django_pgbus.queues import heartbeat, queue, sql, wake
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import HeldMessage
 from tests import eventful

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.queues import line as line_module
-from django_pgbus.queues.line import SETTLE, Line
+from django_pgbus.queues import claimer as line_module
+from django_pgbus.queues.claimer import SETTLE, Line
 from django_pgbus.queues.message import Level
 from tests.line import COMMITTED, DEFAULT, LEASE, claim, claim_one, put, succeed
 from tests.sessions import sessions, until

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import queue
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.tasks import lifecycle
 from tests import jobs
 from tests.line import COMMITTED, DEFAULT, LEASE, claim_one, put, succeed, work

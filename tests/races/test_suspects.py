@@ -13,7 +13,7 @@ import pytest
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
 from tests.line import (

@@ -9,7 +9,7 @@ from django.db import connections
 
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import sql
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.tasks import lifecycle
 from tests.line import COMMITTED, DEFAULT, LEASE, Level, changed, claim, claim_one, put, succeed
 from tests.sessions import PATIENCE, execute, sessions

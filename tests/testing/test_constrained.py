@@ -10,7 +10,7 @@ from django.test import TestCase
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Snooze, limits_concurrency, task
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import assert_enqueued, assert_not_enqueued, enqueued, run_enqueued

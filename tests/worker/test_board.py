@@ -11,7 +11,7 @@ import uuid
 import pytest
 
 from django_pgbus.models import Message
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage

@@ -31,7 +31,7 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.moments import moment
 from django_pgbus.postgres.patience import all_or_each, wait_at_most
 from django_pgbus.queues import delayed, queue, sql, wake
-from django_pgbus.queues.line import Line
+from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.message import Delivery, Level, Token, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.batching import finish

@@ -19,8 +19,8 @@ from django_pgbus.idempotency import claims
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss
 from django_pgbus.queues import delayed, heartbeat, sweeps, wake
+from django_pgbus.queues.claimer import Line, Polled
 from django_pgbus.queues.heartbeat import Held
-from django_pgbus.queues.line import Line, Polled
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import PickedUp

@@ -48,7 +48,7 @@ def numbers(deliveries: list[Any]) -> list[int]:
 
 def watch() -> None:
     """Let the stations write."""
-    from django_pgbus.queues.line import Line
+    from django_pgbus.queues.claimer import Line
     from django_pgbus.worker.loops.fetch import Consumer
     from django_pgbus.worker.pools.queue_group import Capsule
 
