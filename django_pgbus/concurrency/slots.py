@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.concurrency import sql
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.patience import all_or_each
+from django_pgbus.postgres.lock_timeout import all_or_each
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 

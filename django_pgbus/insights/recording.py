@@ -13,7 +13,7 @@ from django_pgbus.conf import database
 from django_pgbus.insights import sql
 from django_pgbus.insights.histogram import BOUNDS, BUCKETS
 from django_pgbus.postgres.arrays import numbers, texts
-from django_pgbus.postgres.patience import wait_at_most
+from django_pgbus.postgres.lock_timeout import wait_at_most
 from django_pgbus.queues.message import Delivery
 
 MOST: Final = 500  # pairs of task and queue between two writes

@@ -19,8 +19,8 @@ import psycopg
 from django.db import connections
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.answers import AnswerWatch
 from django_pgbus.postgres.own_connection import NOTICES, SETTLED_IN
+from django_pgbus.postgres.stall_detection import AnswerWatch
 
 CHANNEL: Final = "pgbus"
 SELF_TEST_WAIT: Final = 2.0  # seconds

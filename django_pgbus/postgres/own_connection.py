@@ -17,9 +17,9 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.answers import PATIENCE, watch_answers
 from django_pgbus.postgres.cursors import KeptCursors
 from django_pgbus.postgres.pooler import carrier_of
+from django_pgbus.postgres.stall_detection import PATIENCE, watch_answers
 from django_pgbus.postgres.statement import Statement
 
 # A host that is cut off sends nothing, not even that it has gone. Who waits for an answer learns it by these: 25 seconds

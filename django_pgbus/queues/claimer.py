@@ -19,7 +19,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.postgres.arrays import numbers, texts
-from django_pgbus.postgres.moments import moment
+from django_pgbus.postgres.timestamps import moment
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 

@@ -16,7 +16,7 @@ The reset time of the statistics covers crash recovery, which keeps the postmast
 
 from django_pgbus.postgres import Statement
 
-# Where a row is a job, its time comes as microseconds (postgres/moments.py).
+# Where a row is a job, its time comes as microseconds (postgres/timestamps.py).
 # --- into the line ------------------------------------------------------------------------------------
 
 SEND = Statement(

@@ -23,7 +23,7 @@ from django.db import OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.patience import wait_at_most
+from django_pgbus.postgres.lock_timeout import wait_at_most
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule

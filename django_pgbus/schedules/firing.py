@@ -24,8 +24,8 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
 from django_pgbus.postgres import arrays, is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import keep_hooks_apart
-from django_pgbus.postgres.moments import microseconds, moment
-from django_pgbus.postgres.patience import NO_PATIENCE, PATIENCE, wait_at_most
+from django_pgbus.postgres.lock_timeout import NO_PATIENCE, PATIENCE, wait_at_most
+from django_pgbus.postgres.timestamps import microseconds, moment
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.definition import Target
 from django_pgbus.schedules.missed import DueSlots, due_slots

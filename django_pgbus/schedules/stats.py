@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, get_args
 
-from django_pgbus.postgres.moments import moment
+from django_pgbus.postgres.timestamps import moment
 from django_pgbus.queues.stats import Count
 from django_pgbus.schedules import stats_sql, store
 from django_pgbus.schedules.definition import Definition

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from django_pgbus.postgres.moments import moment
+from django_pgbus.postgres.timestamps import moment
 
 
 class Entry:
@@ -15,7 +15,7 @@ class Entry:
     Whoever calls a handler in a test makes one by hand: `Entry(payload={"order": 7})`.
     """
 
-    # Tens of thousands are made each second, so the time stays a number until it is asked for (postgres/moments.py).
+    # Tens of thousands are made each second, so the time stays a number until it is asked for (postgres/timestamps.py).
     __slots__ = ("_at", "attempt", "payload", "position", "stream")
 
     def __init__(self, stream: str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1) -> None:

@@ -20,7 +20,7 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.patience import wait_at_most
+from django_pgbus.postgres.lock_timeout import wait_at_most
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import logs_sql, retention_lock

@@ -333,7 +333,7 @@ class Machine(RuleBasedStateMachine):
 @pytest.mark.races
 @pytest.mark.timeout(3600)
 def test_events_are_done_once_whatever_happens(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.patience.PATIENCE", "10ms")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "10ms")
     subscriptions.declare(handlers[path] for path in PATHS)
     Machine.other = Session()
     try:

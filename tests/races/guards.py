@@ -25,7 +25,7 @@ Break = Callable[[pytest.MonkeyPatch], Any]
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a pick-up wait for another transaction for as long as a test needs, where it would give up soon."""
-    monkeypatch.setattr("django_pgbus.postgres.patience.PATIENCE", "5s")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "5s")
 
 
 def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., None]]:

@@ -1109,7 +1109,7 @@ def test_a_copy_that_is_skipped_or_waits_releases_nothing():
 
 @pytest.fixture
 def impatient(patient, monkeypatch):  # noqa: F811
-    monkeypatch.setattr("django_pgbus.postgres.patience.PATIENCE", "50ms")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "50ms")
 
 
 @pytest.mark.parametrize("end", ["commit", "roll back"])

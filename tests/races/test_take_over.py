@@ -448,7 +448,7 @@ def test_a_holder_that_beats_is_left_alone_by_the_sweep():
 
 
 def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.patience.PATIENCE", "1ms")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "1ms")
     holders = [started(alone, key) for key in "ab"]
     stays, goes = enqueue(alone, "a"), enqueue(alone, "b")
     claim_and_pick_up()

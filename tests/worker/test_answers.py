@@ -12,7 +12,7 @@ import pytest
 from django.db import OperationalError, connection, connections, transaction
 
 from django_pgbus import task
-from django_pgbus.postgres import answers, is_connection_loss
+from django_pgbus.postgres import is_connection_loss, stall_detection
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.worker.loops import connected, listener
 from django_pgbus.worker.supervisor.exit_codes import Ending
@@ -37,7 +37,7 @@ def proxy(monkeypatch):
     """Send the connections that are opened from now on through a proxy, with a short patience."""
     connection.ensure_connection()
     proxy = Proxy(connection.connection.info.host, connection.connection.info.port)
-    real_params, real_init = type(connections["default"]).get_connection_params, answers.AnswerWatch.__init__
+    real_params, real_init = type(connections["default"]).get_connection_params, stall_detection.AnswerWatch.__init__
 
     def params(self):
         found = real_params(self)
@@ -51,7 +51,7 @@ def proxy(monkeypatch):
         real_init(self, session, params, 0.3 if params else 30.0)
 
     monkeypatch.setattr(type(connections["default"]), "get_connection_params", params)
-    monkeypatch.setattr(answers.AnswerWatch, "__init__", init)
+    monkeypatch.setattr(stall_detection.AnswerWatch, "__init__", init)
     yield proxy
     proxy.close()
 
@@ -84,7 +84,7 @@ def test_a_statement_that_waits_for_a_lock_is_left_alone(proxy, own):
         holder.sql("SELECT pg_advisory_lock(2302)")
 
         def release_after_many_rounds():
-            until(lambda: len(proxy.links) > answers.UNCONFIRMED_ROUNDS + 1)
+            until(lambda: len(proxy.links) > stall_detection.UNCONFIRMED_ROUNDS + 1)
             holder.sql("SELECT pg_advisory_unlock(2302)")
 
         releaser = threading.Thread(target=release_after_many_rounds)
@@ -102,7 +102,7 @@ def test_a_statement_is_given_up_when_the_server_cannot_be_asked_about_it(proxy,
 
 def test_time_in_which_the_process_was_paused_does_not_count(proxy, own, monkeypatch):
     pauses = itertools.count(step=3600)
-    monkeypatch.setattr(answers, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + next(pauses)))
+    monkeypatch.setattr(stall_detection, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + next(pauses)))
     own.pgbus_answers._patience = 60.0
     execute("SELECT pg_sleep(0.5)")
     assert len(proxy.links) == 1

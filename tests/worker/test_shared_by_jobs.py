@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 import pytest
 from django.db import connection, connections
 
-from django_pgbus.postgres import leftovers
+from django_pgbus.postgres import cleanup
 from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.scope import Scope, here
 from django_pgbus.worker.isolation import helper_threads, interception
@@ -139,7 +139,7 @@ def test_a_streamed_statement_counts_as_a_change(executor):
     def stream():
         connection.ensure_connection()
         list(connection.connection.cursor().stream("SELECT set_config('app.tenant', 'acme', false)"))
-        return leftovers.is_changed(connections["default"])
+        return cleanup.is_changed(connections["default"])
 
     with a_job():
         assert executor.submit(stream).result(PATIENCE)

@@ -15,7 +15,7 @@ from asgiref.sync import async_to_sync
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.leftovers import as_it_was
+from django_pgbus.postgres.cleanup import as_it_was
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.leases import Range, Row

@@ -24,9 +24,9 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidKey, TaskSuperseded
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import keep_hooks_apart
+from django_pgbus.postgres.cleanup import guarded
 from django_pgbus.postgres.encoding import first_missing, storable
 from django_pgbus.postgres.keys import stored, why_unusable
-from django_pgbus.postgres.leftovers import guarded
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import keys, leases

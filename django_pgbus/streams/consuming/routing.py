@@ -19,7 +19,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.postgres.arrays import texts
-from django_pgbus.postgres.leftovers import guarded
+from django_pgbus.postgres.cleanup import guarded
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.streams import retry_entries, sql

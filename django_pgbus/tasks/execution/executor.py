@@ -26,7 +26,7 @@ from django.db import DatabaseError, OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.postgres.leftovers import as_it_was
+from django_pgbus.postgres.cleanup import as_it_was
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle, tracing

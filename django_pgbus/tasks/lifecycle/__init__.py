@@ -28,8 +28,8 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import hook_of
 from django_pgbus.postgres.arrays import seconds, texts
 from django_pgbus.postgres.keys import stored
-from django_pgbus.postgres.moments import moment
-from django_pgbus.postgres.patience import all_or_each, wait_at_most
+from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
+from django_pgbus.postgres.timestamps import moment
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.claimer import Line
 from django_pgbus.queues.message import Delivery, Level, Token, token_arrays

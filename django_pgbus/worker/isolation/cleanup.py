@@ -18,7 +18,7 @@ from django.core.cache import caches
 from django.db import connections
 from django.db.backends.signals import connection_created
 
-from django_pgbus.postgres.leftovers import abandon, is_left_open
+from django_pgbus.postgres.cleanup import abandon, is_left_open
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.tasks.execution.scope import here
 from django_pgbus.worker.isolation import helper_threads, interception

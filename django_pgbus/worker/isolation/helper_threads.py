@@ -20,7 +20,7 @@ from typing import Any, Final, TypeVar
 
 from django.db import connections
 
-from django_pgbus.postgres import leftovers
+from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.tasks.execution.scope import Scope, here
 
@@ -141,7 +141,7 @@ def _set_aside(scope: Scope, thread: threading.Thread, displaced: dict[str, Any]
         alias = connection.alias
         if _has_tenants(connection):
             _leave_tenant(scope, connection, tenants.get(alias))
-        if alias in displaced or leftovers.is_changed(connection) or leftovers.is_left_open(connection):
+        if alias in displaced or cleanup.is_changed(connection) or cleanup.is_left_open(connection):
             own[alias] = connection
             connections[alias] = displaced.get(alias) or _stand_in(alias)
     if own:
@@ -169,7 +169,7 @@ def drop_stand_ins() -> bool:
         return False
     stand_ins = [each for each in connections.all(initialized_only=True) if hasattr(each, "pgbus_stand_in")]
     for connection in stand_ins:
-        leftovers.abandon(connection)
+        cleanup.abandon(connection)
     return bool(stand_ins)
 
 
@@ -205,7 +205,7 @@ def sweep(*, idle: bool) -> None:
         if (state := state_of(connection.connection)) and state.has_open_cursors():
             retired.append(connection)  # Another async job began to iterate before the session was changed.
         else:
-            leftovers.close(connection)
+            cleanup.close(connection)
 
 
 def _refresh(thread: threading.Thread, helper: Helper, *, idle: bool) -> None:
@@ -217,7 +217,7 @@ def _refresh(thread: threading.Thread, helper: Helper, *, idle: bool) -> None:
         connection.queries_log.clear()
         settings = connection.settings_dict
         if idle or settings["CONN_MAX_AGE"] != 0 or connection.errors_occurred or settings["OPTIONS"].get("pool"):
-            with contextlib.suppress(Exception), leftovers.shared(connection):
+            with contextlib.suppress(Exception), cleanup.shared(connection):
                 connection.close_if_unusable_or_obsolete()
     if all(connection.connection is None for connection in helper.connections):
         with _lock:

@@ -12,8 +12,8 @@ from uuid import UUID
 import django_pgbus
 from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.answers import PATIENCE
 from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
+from django_pgbus.postgres.stall_detection import PATIENCE
 from django_pgbus.queues import heartbeat, proxy_renewals
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery

@@ -7,7 +7,7 @@ import time
 from typing import TYPE_CHECKING
 
 from django_pgbus import signals
-from django_pgbus.postgres.answers import NoAnswer
+from django_pgbus.postgres.stall_detection import NoAnswer
 
 if TYPE_CHECKING:
     from django_pgbus.worker.loops.base import Loop

@@ -13,7 +13,7 @@ from weakref import WeakSet
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.postgres.leftovers import is_left_open
+from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import sync_calls
 from django_pgbus.tasks.execution.executor import announce
