@@ -12,8 +12,8 @@ from typing import Final
 
 from django_pgbus import __version__, signals
 from django_pgbus.observability.families import Family, Metric, Readings, Section
-from django_pgbus.observability.look import Look, look
 from django_pgbus.observability.sections import SECTIONS
+from django_pgbus.observability.snapshot import Look, look
 
 BUILD_INFO: Final = Metric("pgbus_build_info", "Always 1; the version of django-pgbus that answers.", ("version",))
 SECTION_UP: Final = Metric(

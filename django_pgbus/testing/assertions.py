@@ -13,10 +13,10 @@ from django_pgbus.tasks.masking import masked
 from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
+from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.inline import run_enqueued
 from django_pgbus.testing.schedules import fire_schedules
 from django_pgbus.testing.streams import consume_stream
-from django_pgbus.testing.words import times_of
 
 SHOWN: Final = 10
 

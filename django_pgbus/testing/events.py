@@ -22,8 +22,8 @@ from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.payload import decode_value, encode_value
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
+from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.inline import run_all
-from django_pgbus.testing.words import times_of
 from django_pgbus.worker.config import Capsule
 
 SHOWN: Final = 10

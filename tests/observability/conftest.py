@@ -11,7 +11,7 @@ from django.db import transaction
 from django.test import Client
 from django.utils import translation
 
-from django_pgbus.observability.mcp.reading import PATIENCE, READ_ONLY
+from django_pgbus.observability.mcp.connection import PATIENCE, READ_ONLY
 from tests.admin.conftest import login as login
 from tests.observability.reading import TOKEN
 

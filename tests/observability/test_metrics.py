@@ -17,7 +17,7 @@ from django_pgbus import __version__
 from django_pgbus.idempotency.sweeps import sum_counts
 from django_pgbus.insights.sweeps import purge_hours, purge_totals, sum_minutes, sum_ten_minutes, sum_written
 from django_pgbus.models import Election, QueueState, Subscription
-from django_pgbus.observability import appsignal, families, look, metrics
+from django_pgbus.observability import appsignal, families, metrics, snapshot
 from django_pgbus.observability.families import Metric, Readings
 from django_pgbus.observability.sections import SECTIONS
 from django_pgbus.postgres import Statement
@@ -370,7 +370,7 @@ def test_all_sections_see_the_same_instant(monkeypatch: pytest.MonkeyPatch) -> N
 
 @COMMITTED
 def test_a_look_cannot_write() -> None:
-    with pytest.raises(InternalError, match="read-only"), look.look():
+    with pytest.raises(InternalError, match="read-only"), snapshot.look():
         rows.a_message()
 
 
@@ -414,7 +414,7 @@ def test_a_section_that_fails_leaves_out_its_own(
 ) -> None:
     whole = Scraped()
     if fault is hangs:  # the timeout applies to the other sections too, so it must allow for a busy machine
-        monkeypatch.setattr(look, "STATEMENT_TAKES", 400)
+        monkeypatch.setattr(snapshot, "STATEMENT_TAKES", 400)
     broken(monkeypatch, name, fault)
     found = Scraped()
     assert found.up() == {**dict.fromkeys(NAMES, 1), name: 0}
@@ -430,14 +430,14 @@ def test_a_section_has_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
         while True:
             Statement(sql="SELECT 1 AS one").rows()
 
-    monkeypatch.setattr(look, "PART_TAKES", 0.05)
+    monkeypatch.setattr(snapshot, "PART_TAKES", 0.05)
     broken(monkeypatch, "events", asks_for_ever)
     assert Scraped().up()["events"] == 0
 
 
 @pytest.mark.django_db
 def test_when_the_time_is_used_up_the_rest_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(look, "LOOK_TAKES", -1.0)
+    monkeypatch.setattr(snapshot, "LOOK_TAKES", -1.0)
     found = Scraped()
     assert found.up() == dict.fromkeys(NAMES, 0)
     assert found.value("pgbus_build_info", __version__) == 1

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from pydantic import AfterValidator, Field
 
-from django_pgbus.observability.mcp.words import Refused
+from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.postgres.keys import why_unusable
 from django_pgbus.tasks.results import parsed_id
 

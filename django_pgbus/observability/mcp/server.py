@@ -18,10 +18,10 @@ from mcp.types import CallToolRequestParams, CallToolResult, ListToolsResult, Te
 from mcp.types import Tool as Offered
 
 from django_pgbus import __version__
-from django_pgbus.observability.mcp.reading import PATIENCE, reading
+from django_pgbus.observability.mcp.connection import PATIENCE, reading
+from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.observability.mcp.tools import TOOLS
-from django_pgbus.observability.mcp.words import Refused
 from django_pgbus.postgres.retrying import is_connection_loss, sqlstate
 
 logger = logging.getLogger("django_pgbus")

@@ -13,7 +13,7 @@ from typing import Any, get_type_hints
 
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError, create_model
 
-from django_pgbus.observability.mcp.words import Refused
+from django_pgbus.observability.mcp.formatting import Refused
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,9 +10,9 @@ import pytest
 from django.db import DatabaseError, InternalError, OperationalError, connection, connections, transaction
 
 from django_pgbus.models import Message
-from django_pgbus.observability.mcp import reading as guard
+from django_pgbus.observability.mcp import connection as guard
 from django_pgbus.observability.mcp import server
-from django_pgbus.observability.mcp.reading import reading
+from django_pgbus.observability.mcp.connection import reading
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle

@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import schedule
-from django_pgbus.observability.mcp.contents import MASK, REDACTED
+from django_pgbus.observability.mcp.payloads import MASK, REDACTED
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.testing import fire_schedules

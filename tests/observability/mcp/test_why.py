@@ -10,7 +10,7 @@ import pytest
 from django.apps import apps
 
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
-from django_pgbus.observability.mcp import presses
+from django_pgbus.observability.mcp import actions as mcp_actions
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.line import COMMITTED
@@ -303,5 +303,5 @@ def test_what_may_be_pressed_is_a_permission_that_there_is() -> None:
         for model in apps.get_app_config("pgbus").get_models()
         for codename, _ in model._meta.permissions
     }
-    named = {one.permission for one in vars(presses).values() if isinstance(one, presses.Press)}
+    named = {one.permission for one in vars(mcp_actions).values() if isinstance(one, mcp_actions.Press)}
     assert named <= known

@@ -10,8 +10,8 @@ from pydantic import Field
 
 from django_pgbus.batches import stats
 from django_pgbus.batches.stats import BatchStats, Opened, Places
-from django_pgbus.observability.mcp import inputs, words
-from django_pgbus.observability.mcp.words import Refused
+from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 
 
@@ -71,10 +71,10 @@ def _one(id: int) -> Batches:
 def _batch(opened: Opened, standing: BatchStats, places: Places | None) -> Batch:
     return Batch(
         id=opened.id,
-        description=words.name(opened.description),
-        opened_at=words.known_utc(opened.created_at),
-        finished_at=words.utc(opened.finished_at),
-        key=words.name(opened.key),
+        description=formatting.name(opened.description),
+        opened_at=formatting.known_utc(opened.created_at),
+        finished_at=formatting.utc(opened.finished_at),
+        key=formatting.name(opened.key),
         total=standing.total,
         succeeded=standing.succeeded,
         failed=standing.failed,

@@ -16,10 +16,10 @@ from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.stats import Copy, Counts
 from django_pgbus.idempotency import stats as claim_stats
-from django_pgbus.observability.mcp import contents, inputs, words
-from django_pgbus.observability.mcp.standing import standing
+from django_pgbus.observability.mcp import formatting, inputs, payloads
+from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp.job_status import standing
 from django_pgbus.observability.mcp.tools.jobs import worker_name
-from django_pgbus.observability.mcp.words import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import stats as job_stats
 from django_pgbus.worker import stats as worker_stats
@@ -121,16 +121,16 @@ def pgbus_events(
         copies=_copies(LISTS[where](text, limit), situation),
         subscriptions=[
             Subscription(
-                pattern=words.name(one.pattern),
-                handler=words.name(one.handler),
-                queue=words.name(one.queue),
+                pattern=formatting.name(one.pattern),
+                handler=formatting.name(one.handler),
+                queue=formatting.name(one.queue),
                 idempotent=one.idempotent,
                 served=bool(worker_stats.serving(one.queue, situation.workers)),
             )
             for one in stats.subscriptions(text, MOST_SUBSCRIPTIONS)
         ],
         unrouted=[
-            Unrouted(topic=words.name(one.topic), number=one.number, last_at=words.known_utc(one.last_at))
+            Unrouted(topic=formatting.name(one.topic), number=one.number, last_at=formatting.known_utc(one.last_at))
             for one in unrouted
         ],
     )
@@ -151,20 +151,20 @@ def pgbus_event(
         )
     return Event(
         event_id=event,
-        topic=words.name(copies[0].topic or ""),
-        published_at=words.known_utc(copies[0].enqueued_at),
+        topic=formatting.name(copies[0].topic or ""),
+        published_at=formatting.known_utc(copies[0].enqueued_at),
         copies=_copies(copies, job_status.situation()),
         claims=[
             Claim(
-                handler=words.name(one.handler),
+                handler=formatting.name(one.handler),
                 job=one.message_id,
                 state="completed" if one.completed_at else "silent" if one.silent else "running",
-                until=words.utc(one.leased_until),
+                until=formatting.utc(one.leased_until),
             )
             for one in claim_stats.claims_of(event)
         ],
-        payload=_payload(copies, tell=contents.may_tell(include_payload)),
-        redaction=contents.why_redacted(include_payload),
+        payload=_payload(copies, tell=payloads.may_tell(include_payload)),
+        redaction=payloads.why_redacted(include_payload),
     )
 
 
@@ -175,15 +175,15 @@ def _payload(copies: Sequence[Copy], *, tell: bool) -> str:
     Each handler declares for itself what is sensitive; what one of them hides is not told through another.
     """
     if not tell:
-        return contents.REDACTED
+        return payloads.REDACTED
     hidden: set[str] = set()
     for path in {copy.task for copy in copies}:
         handler = handler_at(path)
         if handler is None:
-            return contents.MASK
+            return payloads.MASK
         hidden |= {*handler.policy.sensitive}
     job = job_stats.job(copies[0].id)
-    return contents.MASK if job is None else contents.published(job.payload, tuple(sorted(hidden)))
+    return payloads.MASK if job is None else payloads.published(job.payload, tuple(sorted(hidden)))
 
 
 def _copies(copies: Sequence[Copy], situation: Situation) -> list[EventCopy]:
@@ -221,15 +221,15 @@ def _copy(copy: Copy, situation: Situation) -> EventCopy:
     return EventCopy(
         job=copy.id,
         event_id=copy.event_id,
-        topic=words.name(copy.topic or ""),
-        handler=words.name(copy.task),
-        queue=words.name(copy.queue),
+        topic=formatting.name(copy.topic or ""),
+        handler=formatting.name(copy.task),
+        queue=formatting.name(copy.queue),
         state=row.state,
         standing=stands.state,
         reason=stands.reason,
         attempts=copy.attempts,
         worker=worker_name(row, situation),
-        published_at=words.known_utc(copy.enqueued_at),
-        due_at=words.utc(copy.due_at),
-        ended_at=words.utc(copy.ended_at),
+        published_at=formatting.known_utc(copy.enqueued_at),
+        due_at=formatting.utc(copy.due_at),
+        ended_at=formatting.utc(copy.ended_at),
     )

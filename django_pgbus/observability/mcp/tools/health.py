@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from django_pgbus.diagnostics.health import Status, verdict
-from django_pgbus.observability.mcp import words
+from django_pgbus.observability.mcp import formatting
 from django_pgbus.queues.stats import Count
 from django_pgbus.worker.stats import Health as WorkerHealth
 
@@ -41,7 +41,7 @@ def pgbus_health() -> Health:
     totals, workers = found.totals, found.workers
     return Health(
         status=found.status,
-        reasons=[words.text_of(reason) for reason in found.reasons],
+        reasons=[formatting.text_of(reason) for reason in found.reasons],
         checked_at=datetime.now(UTC),
         queues=None if found.queues is None else len(found.queues),
         ready=totals.ready if totals else None,
@@ -49,9 +49,9 @@ def pgbus_health() -> Health:
         delayed=totals.delayed if totals else None,
         parked=found.parked,
         dead_letters=totals.dead if totals else None,
-        oldest_ready_seconds=words.rounded(totals.oldest_ready) if totals else None,
-        paused_queues=[words.name(name) for name in totals.paused] if totals else None,
+        oldest_ready_seconds=formatting.rounded(totals.oldest_ready) if totals else None,
+        paused_queues=[formatting.name(name) for name in totals.paused] if totals else None,
         workers=None if workers is None else sum(worker.takes_jobs for worker in workers),
         silent_workers=None if workers is None else sum(worker.health is WorkerHealth.SILENT for worker in workers),
-        oldest_transaction_seconds=words.rounded(found.oldest_transaction),
+        oldest_transaction_seconds=formatting.rounded(found.oldest_transaction),
     )

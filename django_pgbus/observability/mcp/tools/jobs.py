@@ -12,10 +12,10 @@ from pydantic import Field
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability import key_names
-from django_pgbus.observability.mcp import contents, inputs, words
-from django_pgbus.observability.mcp.contents import Attempt
-from django_pgbus.observability.mcp.standing import standing
-from django_pgbus.observability.mcp.words import Refused
+from django_pgbus.observability.mcp import formatting, inputs, payloads
+from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp.job_status import standing
+from django_pgbus.observability.mcp.payloads import Attempt
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.stats import Page
 
@@ -127,17 +127,17 @@ def pgbus_dead_letters(
 def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) -> Job:
     """Tell one job, wherever it is: how it stands, its times, its attempts and errors, what it carries (redacted)."""
     job = found(id)
-    code = contents.code_of(job)
+    code = payloads.code_of(job)
     situation = job_status.situation()
     stands = standing(job, situation)
-    carried = contents.of_job(job, code, tell=contents.may_tell(include_payload))
+    carried = payloads.of_job(job, code, tell=payloads.may_tell(include_payload))
     bound = constraints.readable(job.constraints)
     unique, limit = bound.unique, bound.limit
     return Job(
         id=job.id,
-        task=words.name(job.task),
+        task=formatting.name(job.task),
         code=f"{code.kind}; {'cannot be imported here' if code.missing else 'can be imported here'}",
-        queue=words.name(job.queue),
+        queue=formatting.name(job.queue),
         state=job.state,
         standing=stands.state,
         reason=stands.reason,
@@ -145,24 +145,24 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
         attempts=job.attempts,
         max_attempts=code.most,
         delivery=job.delivery,
-        enqueued_at=words.known_utc(job.enqueued_at),
-        in_line_since=words.utc(job.since) if job.place == "line" else None,
-        due_at=words.utc(job.due_at),
-        started_at=words.utc(job.started_at) if job.state != "ready" else None,
-        ended_at=words.utc(job.ended_at),
-        leased_until=words.utc(job.leased_until),
+        enqueued_at=formatting.known_utc(job.enqueued_at),
+        in_line_since=formatting.utc(job.since) if job.place == "line" else None,
+        due_at=formatting.utc(job.due_at),
+        started_at=formatting.utc(job.started_at) if job.state != "ready" else None,
+        ended_at=formatting.utc(job.ended_at),
+        leased_until=formatting.utc(job.leased_until),
         worker=worker_name(job, situation),
-        uniqueness_key=words.name(unique.name or unique.key) if unique else "",
+        uniqueness_key=formatting.name(unique.name or unique.key) if unique else "",
         uniqueness_strategy=unique.strategy if unique else "",
-        limited_key=words.name(limit.name or limit.key) if limit else "",
+        limited_key=formatting.name(limit.name or limit.key) if limit else "",
         limit=limit.to if limit else None,
         event_id=job.event_id,
-        topic=None if job.topic is None else words.name(job.topic),
+        topic=None if job.topic is None else formatting.name(job.topic),
         batch=job.batch_id,
         payload=carried.payload,
         result=carried.result,
         failed_attempts=carried.attempts,
-        redaction=contents.why_redacted(include_payload),
+        redaction=payloads.why_redacted(include_payload),
     )
 
 
@@ -179,7 +179,7 @@ def found(given: Any) -> stats.JobDetails:
 
 def worker_name(job: Any, situation: Situation) -> str:
     """Return the name of the worker that has a job or had it, or its id once it is forgotten."""
-    return words.name(situation.name_of(job.worker)) if job.worker and job.state != "ready" else ""
+    return formatting.name(situation.name_of(job.worker)) if job.worker and job.state != "ready" else ""
 
 
 def _listed(page: Page) -> Jobs:
@@ -189,27 +189,27 @@ def _listed(page: Page) -> Jobs:
 
 def _masked_or_stored(job: stats.Job) -> str:
     name = constraints.readable(job.constraints).name_of(job.key)
-    return name if contents.MASK in name else job.key
+    return name if payloads.MASK in name else job.key
 
 
 def _one(job: stats.Job, situation: Situation) -> Listed:
     stands = standing(job, situation)
     return Listed(
         id=job.id,
-        task=words.name(job.task),
-        queue=words.name(job.queue),
+        task=formatting.name(job.task),
+        queue=formatting.name(job.queue),
         state=job.state,
         standing=stands.state,
         reason=stands.reason,
         priority=job.priority,
         attempts=job.attempts,
-        enqueued_at=words.known_utc(job.enqueued_at),
-        since=words.utc(job.since),
-        due_at=words.utc(job.due_at),
+        enqueued_at=formatting.known_utc(job.enqueued_at),
+        since=formatting.utc(job.since),
+        due_at=formatting.utc(job.due_at),
         worker=worker_name(job, situation),
-        key=words.name(_masked_or_stored(job)),
-        exception=contents.exception_class(job.exception),
+        key=formatting.name(_masked_or_stored(job)),
+        exception=payloads.exception_class(job.exception),
         event_id=job.event_id,
-        topic=None if job.topic is None else words.name(job.topic),
+        topic=None if job.topic is None else formatting.name(job.topic),
         batch=job.batch_id,
     )

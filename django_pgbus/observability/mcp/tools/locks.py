@@ -12,7 +12,7 @@ from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.concurrency.stats import Lease as LeaseOf
 from django_pgbus.observability import key_names
-from django_pgbus.observability.mcp import inputs, words
+from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.redaction import secret_keys
@@ -130,7 +130,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
         found = concurrency_stats.busiest(limit)
     return Concurrency(
         parked_total=totals.parked.number,
-        oldest_parked_seconds=words.rounded(totals.parked.oldest),
+        oldest_parked_seconds=formatting.rounded(totals.parked.oldest),
         parked_for_uniqueness_keys=totals.parked_for_keys.number,
         slots_held=totals.slots,
         keys_at_limit=totals.at_limit,
@@ -141,14 +141,14 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
 def lock_of(lock: LockStats, waiting: Count) -> Lock:
     """Return a uniqueness key as it is told."""
     return Lock(
-        key=words.name(lock.name or lock.key),
+        key=formatting.name(lock.name or lock.key),
         stored_key=secret_keys.reference(lock.key, lock.name),
         strategy=lock.strategy,
-        queue=words.name(lock.queue),
+        queue=formatting.name(lock.queue),
         holder=lock.message,
         holder_kind="batch" if lock.of_batch else "job",
         holder_is=PLACES.get(lock.place, lock.place),
-        held_since=words.known_utc(lock.created_at),
+        held_since=formatting.known_utc(lock.created_at),
         held_seconds=round(lock.held_for, 3),
         waiting=waiting,
     )
@@ -157,20 +157,20 @@ def lock_of(lock: LockStats, waiting: Count) -> Lock:
 def limited_key(key: KeyStats) -> LimitedKey:
     """Return a limited key as it is told."""
     return LimitedKey(
-        key=words.name(key.name or key.key),
+        key=formatting.name(key.name or key.key),
         stored_key=secret_keys.reference(key.key, key.name),
         value=key.slots,
         limit=key.capacity,
         at_limit=key.at_limit,
         beating=key.beating,
-        beating_until=words.utc(key.beating_until),
+        beating_until=formatting.utc(key.beating_until),
         waiting=key.waiting,
         silent=key.silent,
-        silent_since=words.utc(key.silent_since),
+        silent_since=formatting.utc(key.silent_since),
         holders=[Holder(job=holder.message, lease=holder.lease) for holder in key.holders],
         parked=key.parked,
         not_due=key.not_due,
-        oldest_wait_seconds=words.rounded(key.oldest),
+        oldest_wait_seconds=formatting.rounded(key.oldest),
         locked_by=locked_by(key),
     )
 
@@ -179,6 +179,6 @@ def locked_by(key: KeyStats) -> str:
     """Return whose open transaction keeps everybody from being let in, or nothing."""
     if (session := key.backend) is None:
         return ""
-    application = f" ({words.name(session.application)})" if session.application else ""
-    since = f" since {words.told(session.since)}" if session.since else ""
+    application = f" ({formatting.name(session.application)})" if session.application else ""
+    since = f" since {formatting.told(session.since)}" if session.since else ""
     return f"database session {session.pid}{application}{since}"

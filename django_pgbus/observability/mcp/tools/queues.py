@@ -9,8 +9,8 @@ from typing import Annotated
 
 from pydantic import Field
 
-from django_pgbus.observability.mcp import inputs, words
-from django_pgbus.observability.mcp.words import Refused
+from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count, QueueStats
 from django_pgbus.worker import stats as worker_stats
@@ -71,17 +71,17 @@ def pgbus_queue(
 def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Queue:
     serving = worker_stats.serving(queue.name, workers)
     return Queue(
-        name=words.name(queue.name),
+        name=formatting.name(queue.name),
         state=_state(queue, serving),
         ready=queue.ready,
         running=queue.running,
         delayed=queue.delayed,
         dead_letters=queue.dead,
-        oldest_ready_seconds=words.rounded(queue.oldest_ready),
-        next_due_seconds=words.rounded(queue.next_due),
-        paused_at=words.utc(queue.paused_at),
-        paused_by=words.name(queue.paused_by),
-        workers=[words.name(worker.name) for worker in serving[: inputs.MOST_ROWS]],
+        oldest_ready_seconds=formatting.rounded(queue.oldest_ready),
+        next_due_seconds=formatting.rounded(queue.next_due),
+        paused_at=formatting.utc(queue.paused_at),
+        paused_by=formatting.name(queue.paused_by),
+        workers=[formatting.name(worker.name) for worker in serving[: inputs.MOST_ROWS]],
     )
 
 

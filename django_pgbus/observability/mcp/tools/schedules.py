@@ -8,7 +8,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from django_pgbus.observability.mcp import contents, inputs, words
+from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.skips import Skip
 from django_pgbus.schedules.stats import ScheduleStats, State
@@ -83,9 +83,9 @@ def pgbus_schedules(
     """
     found = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
     return Schedules(
-        schedules=[_schedule(one, show_payload=contents.may_tell(include_payload)) for one in found[:limit]],
+        schedules=[_schedule(one, show_payload=payloads.may_tell(include_payload)) for one in found[:limit]],
         next=found[limit - 1].id if len(found) > limit else None,
-        redacted=contents.why_redacted(include_payload),
+        redacted=payloads.why_redacted(include_payload),
     )
 
 
@@ -94,15 +94,15 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> Schedule:
     target, timing = definition.target, definition.timing
     errors = [{"traceback": stored.error}]
     if show_payload:
-        shown = contents.of_task(definition.payload, None, errors, task=task_at(target.path))
+        shown = payloads.of_task(definition.payload, None, errors, task=task_at(target.path))
     else:
-        shown = contents.redacted(definition.payload, None, errors)
+        shown = payloads.redacted(definition.payload, None, errors)
     return Schedule(
         id=stored.id,
-        name=words.name(definition.name),
+        name=formatting.name(definition.name),
         state=stored.state,
         in_code=stored.in_code,
-        task=words.name(target.path),
+        task=formatting.name(target.path),
         payload=shown.payload,
         queue=target.queue,
         priority=target.priority,
@@ -112,7 +112,7 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> Schedule:
         missed=definition.missed,
         max_missed=definition.max_missed,
         overlap=definition.overlap,
-        paused_by=words.name(stored.paused_by),
+        paused_by=formatting.name(stored.paused_by),
         next_slot=stored.next_slot,
         late_seconds=round(stored.late_seconds, 3),
         last_slot=stored.last_slot,

@@ -10,8 +10,8 @@ from pydantic import Field
 
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Situation
-from django_pgbus.observability.mcp import contents, inputs, stream_words, words
-from django_pgbus.observability.mcp.words import Refused
+from django_pgbus.observability.mcp import formatting, group_status, inputs, payloads
+from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
@@ -142,7 +142,7 @@ def pgbus_stream(
         raise Refused("There is no stream of this name. pgbus_streams lists those there are.")
     situation = job_status.situation()
     names = {group.id: group for group in stream.groups}
-    tell = contents.may_tell(include_payload)
+    tell = payloads.may_tell(include_payload)
     return StreamDetails(
         stream=_stream(stream, situation),
         leases=[_lease(lease, names, situation) for lease in stats.leases(names, MOST_OF_EACH)],
@@ -150,20 +150,20 @@ def pgbus_stream(
             _failed(stream, failed, names[failed.group], tell=tell) for failed in stats.exceptions(names, MOST_OF_EACH)
         ],
         kept_for=[
-            f"Group {words.name(pin.group)} has not handled entries past their age: {pin.partitions:,} partitions with "
+            f"Group {formatting.name(pin.group)} has not handled entries past their age: {pin.partitions:,} partitions with "
             f"about {pin.entries:,} entries are kept for it."
             for pin in stats.pins(stream, stats.partitions(stream))
         ],
-        redaction=contents.why_redacted(include_payload),
+        redaction=payloads.why_redacted(include_payload),
     )
 
 
 def _stream(stream: StreamState, situation: Situation) -> Stream:
     return Stream(
-        name=words.name(stream.name),
+        name=formatting.name(stream.name),
         head=stream.head,
         oldest=stream.oldest,
-        oldest_seconds=words.rounded(stream.oldest_seconds),
+        oldest_seconds=formatting.rounded(stream.oldest_seconds),
         entries=stream.entries,
         bytes=stream.bytes,
         partitions=stream.partitions,
@@ -174,16 +174,16 @@ def _stream(stream: StreamState, situation: Situation) -> Stream:
 
 
 def _group(stream: StreamState, group: GroupState, situation: Situation) -> Group:
-    followed = stream_words.is_followed(stream, group, situation)
+    followed = group_status.is_followed(stream, group, situation)
     return Group(
-        name=words.name(group.name),
-        handler=words.name(group.handler),
-        standing=stream_words.standing(group, followed=followed),
+        name=formatting.name(group.name),
+        handler=formatting.name(group.handler),
+        standing=group_status.standing(group, followed=followed),
         lag=group.lag,
-        lag_seconds=words.rounded(group.lag_seconds),
+        lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
         committed=group.committed,
-        paused_at=words.utc(group.paused_at),
+        paused_at=formatting.utc(group.paused_at),
         followed=followed,
         in_order_of_a_key=group.keyed,
         routes_into_queues=group.routes,
@@ -191,29 +191,29 @@ def _group(stream: StreamState, group: GroupState, situation: Situation) -> Grou
         retrying=group.ready,
         running=group.running,
         dead_letters=group.dead,
-        holds=stream_words.holds(group, situation),
+        holds=group_status.holds(group, situation),
     )
 
 
 def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situation) -> Range:
     return Range(
-        group=words.name(groups[lease.group].name),
+        group=formatting.name(groups[lease.group].name),
         low=lease.low,
         high=lease.high,
-        worker=words.name(situation.name_of(lease.worker)),
-        claimed_at=words.known_utc(lease.claimed_at),
-        until=words.known_utc(lease.until),
+        worker=formatting.name(situation.name_of(lease.worker)),
+        claimed_at=formatting.known_utc(lease.claimed_at),
+        until=formatting.known_utc(lease.until),
         lapsed=lease.lapsed,
     )
 
 
 def _failed(stream: StreamState, failed: Failed, group: GroupState, *, tell: bool) -> FailedEntry:
-    payload, traceback = contents.REDACTED, contents.REDACTED if failed.traceback else ""
+    payload, traceback = payloads.REDACTED, payloads.REDACTED if failed.traceback else ""
     consumer, carried = consumer_of(stream.name, group.name, group.handler), None
     if tell:
         entry = next(iter(stats.failed(stream.id, [failed.id], 1)), None)
         carried = None if entry is None else stats.content(stream.id, entry)
-        payload, traceback = contents.of_entry(
+        payload, traceback = payloads.of_entry(
             None if carried is None else carried.payload,
             failed.traceback if entry is None else entry.traceback,
             consumer=consumer,
@@ -221,14 +221,14 @@ def _failed(stream: StreamState, failed: Failed, group: GroupState, *, tell: boo
     sensitive = consumer.sensitive if consumer else ()
     return FailedEntry(
         id=failed.id,
-        group=words.name(group.name),
+        group=formatting.name(group.name),
         position=failed.position,
         status=failed.status,
         attempts=failed.attempts,
-        due_at=words.known_utc(failed.due_at),
-        failed_at=words.utc(failed.failed_at),
-        key=words.name(masked_entry_key(failed.key or "", carried.payload if carried else None, sensitive)),
-        exception=contents.exception_class(failed.exception),
+        due_at=formatting.known_utc(failed.due_at),
+        failed_at=formatting.utc(failed.failed_at),
+        key=formatting.name(masked_entry_key(failed.key or "", carried.payload if carried else None, sensitive)),
+        exception=payloads.exception_class(failed.exception),
         payload=payload,
         traceback=traceback,
     )

@@ -10,7 +10,7 @@ from pydantic import Field
 
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Runs, Window
-from django_pgbus.observability.mcp import inputs, words
+from django_pgbus.observability.mcp import formatting, inputs
 
 Of = Literal["tasks", "queues"]
 Order = Literal["run_seconds", "slowest", "failures", "number"]
@@ -91,12 +91,12 @@ def pgbus_throughput(
         step_seconds=span.step,
         series=[
             Step(
-                at=words.known_utc(point.at),
+                at=formatting.known_utc(point.at),
                 succeeded=point.succeeded,
                 failed=point.failed,
                 dead=point.dead,
-                run_p95_seconds=words.rounded(point.run_p95),
-                wait_p95_seconds=words.rounded(point.wait_p95),
+                run_p95_seconds=formatting.rounded(point.run_p95),
+                wait_p95_seconds=formatting.rounded(point.wait_p95),
             )
             for point in stats.series(span, task, queue)
         ],
@@ -105,8 +105,8 @@ def pgbus_throughput(
 
 def _ran(runs: Runs) -> Ran:
     return Ran(
-        task=words.name(runs.task),
-        queue=words.name(runs.queue),
+        task=formatting.name(runs.task),
+        queue=formatting.name(runs.queue),
         runs=runs.number,
         succeeded=runs.succeeded,
         failed=runs.failed,
@@ -114,11 +114,11 @@ def _ran(runs: Runs) -> Ran:
         snoozed=runs.snoozed,
         failure_rate=round(runs.failure_rate, 4),
         run_seconds=round(runs.run_seconds, 3),
-        run_average_seconds=words.rounded(runs.run_average),
-        run_p50_seconds=words.rounded(runs.run_percentile(0.5)),
-        run_p95_seconds=words.rounded(runs.run_percentile(0.95)),
-        run_p99_seconds=words.rounded(runs.run_percentile(0.99)),
+        run_average_seconds=formatting.rounded(runs.run_average),
+        run_p50_seconds=formatting.rounded(runs.run_percentile(0.5)),
+        run_p95_seconds=formatting.rounded(runs.run_percentile(0.95)),
+        run_p99_seconds=formatting.rounded(runs.run_percentile(0.99)),
         longest_seconds=round(runs.longest, 3),
-        wait_average_seconds=words.rounded(runs.wait_average),
-        wait_p95_seconds=words.rounded(runs.wait_percentile(0.95)),
+        wait_average_seconds=formatting.rounded(runs.wait_average),
+        wait_p95_seconds=formatting.rounded(runs.wait_percentile(0.95)),
     )

@@ -10,10 +10,11 @@ from typing import Final
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Situation
-from django_pgbus.observability.mcp import contents, inputs, presses, words
-from django_pgbus.observability.mcp.contents import Code
-from django_pgbus.observability.mcp.presses import Press
-from django_pgbus.observability.mcp.standing import standing
+from django_pgbus.observability.mcp import actions as mcp_actions
+from django_pgbus.observability.mcp import formatting, inputs, payloads
+from django_pgbus.observability.mcp.actions import Press
+from django_pgbus.observability.mcp.job_status import standing
+from django_pgbus.observability.mcp.payloads import Code
 from django_pgbus.observability.mcp.tools.jobs import found, worker_name
 from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of, locked_by
 from django_pgbus.queues import stats as queue_stats
@@ -88,15 +89,15 @@ def pgbus_why(id: inputs.Id) -> Why:
     due_in = None if job.due_at is None else (job.due_at - job.now).total_seconds()
     return Why(
         id=job.id,
-        task=words.name(job.task),
-        queue=words.name(job.queue),
+        task=formatting.name(job.task),
+        queue=formatting.name(job.queue),
         state=job.state,
         standing=standing(job, asked.now).state,
         waits=job.state in WAITS,
-        answer=[words.text_of(text) for text in _answer(asked) if text],
+        answer=[formatting.text_of(text) for text in _answer(asked) if text],
         ahead=asked.ahead,
-        due_at=words.utc(job.due_at),
-        due_in_seconds=words.rounded(due_in),
+        due_at=formatting.utc(job.due_at),
+        due_in_seconds=formatting.rounded(due_in),
         next_attempt=_next_attempt(job),
         max_attempts=asked.code.most,
         worker=worker_name(job, asked.now),
@@ -124,14 +125,14 @@ def _asked(job: JobDetails) -> Asked:
     slot = concurrency_stats.slot_of(job.id)
     holds = []
     if lock is not None and lock.message == job.id and not lock.of_batch:
-        holds.append(f"the uniqueness key {words.name(lock.name or lock.key)}")
+        holds.append(f"the uniqueness key {formatting.name(lock.name or lock.key)}")
     if slot is not None:
         name = bound.limit.name if bound.limit and bound.limit.key == slot.key else ""
-        holds.append(f"a slot of the key {words.name(name or slot.key)}")
+        holds.append(f"a slot of the key {formatting.name(name or slot.key)}")
     waiting_for = concurrency_stats.waiting_for([lock.key]) if lock else {}
     return Asked(
         job=job,
-        code=contents.code_of(job),
+        code=payloads.code_of(job),
         now=job_status.situation(),
         bound=bound,
         ahead=ahead,
@@ -167,7 +168,7 @@ def _answer(asked: Asked) -> Iterator[str]:
         yield f"It holds {' and '.join(asked.holds)}."
     if asked.code.missing and asked.job.state in {*WAITS, "running"}:
         yield (
-            f"There is no {_what(asked.code)} at {words.name(asked.job.task)} in this process. Where the worker does not "
+            f"There is no {_what(asked.code)} at {formatting.name(asked.job.task)} in this process. Where the worker does not "
             "have it either, each run fails with ImportError: it was renamed, removed, or is not deployed yet."
         )
 
@@ -175,10 +176,10 @@ def _answer(asked: Asked) -> Iterator[str]:
 def _in_line(asked: Asked) -> Iterator[str]:
     job, ahead = asked.job, asked.ahead
     if job.since is not None:
-        yield f"It has stood in line for {_for(job.since, job)}, since {words.told(job.since)}."
+        yield f"It has stood in line for {_for(job.since, job)}, since {formatting.told(job.since)}."
     if ahead is not None:
         yield (
-            f"Before it, {words.many(ahead, 'job')} of its queue will be taken."
+            f"Before it, {formatting.many(ahead, 'job')} of its queue will be taken."
             if ahead
             else "It is the next of its queue."
         )
@@ -189,10 +190,10 @@ def _in_line(asked: Asked) -> Iterator[str]:
 def _running(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.started_at is not None:
-        yield f"Its worker took it {_for(job.started_at, job)} ago, at {words.told(job.started_at)}."
+        yield f"Its worker took it {_for(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
     if job.leased_until is not None:
         lapsed = job.leased_until < job.now
-        yield f"Its lease {'ended' if lapsed else 'lasts, unless it is renewed, until'} {words.told(job.leased_until)}."
+        yield f"Its lease {'ended' if lapsed else 'lasts, unless it is renewed, until'} {formatting.told(job.leased_until)}."
     yield _attempt(asked)
 
 
@@ -205,14 +206,14 @@ def _later(asked: Asked) -> Iterator[str]:
 def _parked(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.since is not None:
-        yield f"It has been parked for {_for(job.since, job)}, since {words.told(job.since)}."
+        yield f"It has been parked for {_for(job.since, job)}, since {formatting.told(job.since)}."
     yield _due(job)
     if job.waits_for == "key":
         yield from _behind_lock(asked)
     else:
         yield from _behind_limit(asked)
     if asked.ahead:
-        yield f"Before it, {words.many(asked.ahead, 'parked job')} of this key will be let in."
+        yield f"Before it, {formatting.many(asked.ahead, 'parked job')} of this key will be let in."
     yield _paused_by(asked)
     yield _attempt(asked)
 
@@ -222,7 +223,7 @@ def _behind_lock(asked: Asked) -> Iterator[str]:
     if lock is None:
         yield f"Nobody holds the uniqueness key {_key(asked)} any more: it is let in by the next look, within a minute."
         return
-    held = f"for {words.age(lock.held_seconds)}"
+    held = f"for {formatting.age(lock.held_seconds)}"
     yield f"The uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}) {held}."
 
 
@@ -236,9 +237,9 @@ def _behind_limit(asked: Asked) -> Iterator[str]:
         most = "an unknown number" if limit.limit is None else str(limit.limit)
         yield f"Of the key {limit.key} {limit.value} of {most} slots are held: {', '.join(_holders(limit))}."
     if limit.silent:
-        since = f" since {words.told(limit.silent_since)}" if limit.silent_since else ""
+        since = f" since {formatting.told(limit.silent_since)}" if limit.silent_since else ""
         yield (
-            f"{words.many(limit.silent, 'holder')} fell silent{since}: the slot is taken back by itself once it has been "
+            f"{formatting.many(limit.silent, 'holder')} fell silent{since}: the slot is taken back by itself once it has been "
             "silent for as long as the limit allows, or at once by Release."
         )
     if asked.held_by:
@@ -255,9 +256,9 @@ def _holders(limit: LimitedKey) -> Iterator[str]:
 def _dead(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.ended_at is not None:
-        after = words.many(job.attempts, "attempt")
-        yield f"It died {_for(job.ended_at, job)} ago, at {words.told(job.ended_at)}, after {after}."
-    errors = contents.of_job(job, asked.code, tell=False).attempts
+        after = formatting.many(job.attempts, "attempt")
+        yield f"It died {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}, after {after}."
+    errors = payloads.of_job(job, asked.code, tell=False).attempts
     if errors and errors[0].exception:
         yield f"Its last error was {errors[0].exception}."
     lock = asked.lock
@@ -271,15 +272,15 @@ def _dead(asked: Asked) -> Iterator[str]:
 def _ended(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.ended_at is not None:
-        yield f"It ended {_for(job.ended_at, job)} ago, at {words.told(job.ended_at)}."
+        yield f"It ended {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
 
 
 def _due(job: JobDetails) -> str:
     if job.due_at is None:
         return ""
     left = (job.due_at - job.now).total_seconds()
-    when = f"in {words.age(left)}" if left > 0 else f"since {words.age(-left)}"
-    return f"It is due {when}, at {words.told(job.due_at)}."
+    when = f"in {formatting.age(left)}" if left > 0 else f"since {formatting.age(-left)}"
+    return f"It is due {when}, at {formatting.told(job.due_at)}."
 
 
 def _attempt(asked: Asked) -> str:
@@ -302,16 +303,16 @@ def _paused_by(asked: Asked) -> str:
     pause = asked.now.pauses.queues.get(asked.job.queue)
     if pause is None:
         return ""
-    by = f" by {words.name(pause.by)}" if pause.by else ""
-    return f"Queue {words.name(asked.job.queue)} was paused{by} at {words.told(pause.at)}."
+    by = f" by {formatting.name(pause.by)}" if pause.by else ""
+    return f"Queue {formatting.name(asked.job.queue)} was paused{by} at {formatting.told(pause.at)}."
 
 
 def _key(asked: Asked) -> str:
-    return words.name(asked.bound.name_of(asked.job.key))
+    return formatting.name(asked.bound.name_of(asked.job.key))
 
 
 def _for(since: datetime, job: JobDetails) -> str:
-    return words.age((job.now - since).total_seconds())
+    return formatting.age((job.now - since).total_seconds())
 
 
 def _what(code: Code) -> str:
@@ -324,24 +325,24 @@ def _what(code: Code) -> str:
 def _may_press(asked: Asked) -> Iterator[Press]:
     job = asked.job
     if asked.paused and job.state in WAITS:
-        yield presses.RESUME
+        yield mcp_actions.RESUME
     if job.state == "parked" and job.due_at is None:
         yield from _may_press_about_key(asked)
     if job.due_at is not None and job.due_at > job.now:
-        yield presses.RUN_NOW
+        yield mcp_actions.RUN_NOW
     if job.state == "running" and not job.discard_requested:
-        yield presses.HAND_BACK
+        yield mcp_actions.HAND_BACK
     if job.state in {*WAITS, "running"}:
-        yield presses.DISCARD
+        yield mcp_actions.DISCARD
     if job.state == "dead":
-        yield presses.REDRIVE
-        yield presses.DISCARD_DEAD
+        yield mcp_actions.REDRIVE
+        yield mcp_actions.DISCARD_DEAD
 
 
 def _may_press_about_key(asked: Asked) -> Iterator[Press]:
     if asked.job.waits_for == "semaphore":
         if asked.limit is not None and asked.limit.value:
-            yield presses.RELEASE
-        yield presses.DISCARD_PARKED
+            yield mcp_actions.RELEASE
+        yield mcp_actions.DISCARD_PARKED
     elif asked.lock is not None:
-        yield presses.DISCARD_LOCK
+        yield mcp_actions.DISCARD_LOCK

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from django_pgbus.observability.mcp import inputs, words
+from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health
 
@@ -53,19 +53,19 @@ def pgbus_workers(limit: inputs.Limit = 50) -> Workers:
         workers=[
             Worker(
                 id=one.id,
-                name=words.name(one.name),
-                host=words.name(one.host),
+                name=formatting.name(one.name),
+                host=formatting.name(one.host),
                 pid=one.pid,
                 version=one.version,
                 health=one.health,
                 takes_jobs=one.takes_jobs,
                 dispatcher=one.dispatcher,
-                queues=words.name(one.queues),
-                streams=words.name(one.streams),
+                queues=formatting.name(one.queues),
+                streams=formatting.name(one.streams),
                 running=one.running,
                 threads=one.capacity,
                 superseded=one.superseded,
-                started_at=words.known_utc(one.started_at),
+                started_at=formatting.known_utc(one.started_at),
                 last_beat_seconds=round(one.silent_for, 3),
                 lease_seconds=one.lease,
             )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.diagnostics.job_status import Situation
-from django_pgbus.observability.mcp import words
+from django_pgbus.observability.mcp import formatting
 from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal, StreamState
 
 REFUSALS: Final[dict[Refusal, str]] = {
@@ -43,15 +43,15 @@ def holds(group: GroupState, situation: Situation) -> list[str]:
         return [
             f"{REFUSALS[group.refusal]} Stop its workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         ]
-    return [words.text_of(_held(hold, situation)) for hold in group.holds] if group.begun else []
+    return [formatting.text_of(_held(hold, situation)) for hold in group.holds] if group.begun else []
 
 
 def _held(hold: Hold, situation: Situation) -> str:
     match hold:
         case HeldByLease(low=low, high=high):
-            worker, since = situation.name_of(hold.worker), words.told(hold.claimed_at)
+            worker, since = situation.name_of(hold.worker), formatting.told(hold.claimed_at)
             if hold.lapsed:
-                ended = words.told(hold.until)
+                ended = formatting.told(hold.until)
                 return (
                     f"Entries after {low} to {high} were with worker {worker}, whose lease ended at {ended}: the next that "
                     "claims takes them."
@@ -62,7 +62,7 @@ def _held(hold: Hold, situation: Situation) -> str:
                 return f"Entry {position} is being tried on its own."
             if not hold.attempts:
                 return f"Entry {position} waits for its turn."
-            when = f"{'since' if hold.due else 'at'} {words.told(hold.due_at)}"
+            when = f"{'since' if hold.due else 'at'} {formatting.told(hold.due_at)}"
             return f"Entry {position} has failed, and is due again {when}."
         case HeldByHole():
             return _held_by_hole(hold)
@@ -72,7 +72,7 @@ def _held_by_hole(hold: HeldByHole) -> str:
     writer = hold.writer
     if hold.proven or writer is None:
         return f"Position {hold.position} was rolled back: the next claim passes it."
-    age = "" if writer.seconds is None else f", open for {words.age(writer.seconds)}"
+    age = "" if writer.seconds is None else f", open for {formatting.age(writer.seconds)}"
     if writer.gid:
         who = f"is prepared, {writer.gid} of database {writer.database}"
     else:

@@ -20,7 +20,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.events import running
 from django_pgbus.events.handlers import Handler, handler_at
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.observability.mcp import words
+from django_pgbus.observability.mcp import formatting
 from django_pgbus.streams.consumers import Consumer, consumer_of
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.execution.runnable import kind_of
@@ -133,8 +133,8 @@ def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | No
         return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
     scrub = Scrubber(secrets_of(task, args, kwargs))
     return Carried(
-        payload=words.text_of(_json({"args": shown[0], "kwargs": shown[1]})),
-        result=None if result is None else words.text_of(_scrubbed_json(result, scrub)),
+        payload=formatting.text_of(_json({"args": shown[0], "kwargs": shown[1]})),
+        result=None if result is None else formatting.text_of(_scrubbed_json(result, scrub)),
         attempts=_attempts(errors, scrub),
     )
 
@@ -151,7 +151,7 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> Carried:
     except UNREADABLE:
         return _hidden(None, errors) if hidden else _as_stored(payload, None, errors)
     return Carried(
-        payload=words.text_of(_json(shown)),
+        payload=formatting.text_of(_json(shown)),
         result=None,
         attempts=_attempts(errors, Scrubber(secrets)),
     )
@@ -163,8 +163,8 @@ def published(payload: str, hidden: tuple[str, ...]) -> str:
         body, headers = running.opened(payload)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
     except UNREADABLE:
-        return MASK if hidden else words.text_of(payload)
-    return words.text_of(_json(shown))
+        return MASK if hidden else formatting.text_of(payload)
+    return formatting.text_of(_json(shown))
 
 
 def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carried:
@@ -177,7 +177,7 @@ def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carrie
         return _hidden(None, errors) if consumer.sensitive else _as_stored(payload, None, errors)
     secrets = secrets_in(document, consumer.sensitive)
     return Carried(
-        payload=words.text_of(_json(masked_keys(document, consumer.sensitive))),
+        payload=formatting.text_of(_json(masked_keys(document, consumer.sensitive))),
         result=None,
         attempts=_attempts(errors, Scrubber(secrets)),
     )
@@ -188,15 +188,15 @@ def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) 
     if consumer is None:
         return MASK, MASK if traceback else ""
     if payload is None:
-        return "", MASK if consumer.sensitive and traceback else words.text_of(traceback)
+        return "", MASK if consumer.sensitive and traceback else formatting.text_of(traceback)
     try:
         body = json.loads(payload)
         shown = _json(masked_keys(body, consumer.sensitive))
-        return words.text_of(shown), words.text_of(without(traceback, secrets_in(body, consumer.sensitive)))
+        return formatting.text_of(shown), formatting.text_of(without(traceback, secrets_in(body, consumer.sensitive)))
     except UNREADABLE:
         if consumer.sensitive:
             return MASK, MASK if traceback else ""
-        return words.text_of(payload), words.text_of(traceback)
+        return formatting.text_of(payload), formatting.text_of(traceback)
 
 
 def redacted(payload: str, result: str | None, errors: Any) -> Carried:
@@ -214,8 +214,8 @@ def _hidden(result: str | None, errors: Any) -> Carried:
 def _as_stored(payload: str, result: str | None, errors: Any) -> Carried:
     """Return what cannot be read as it stands: nothing of it is declared as sensitive."""
     return Carried(
-        payload=words.text_of(payload),
-        result=None if result is None else words.text_of(_pretty(result)),
+        payload=formatting.text_of(payload),
+        result=None if result is None else formatting.text_of(_pretty(result)),
         attempts=_attempts(errors, lambda text: text),
     )
 
@@ -235,8 +235,8 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
     return Attempt(
         number=number if isinstance(number, int) and not isinstance(number, bool) else None,
         exception=exception_class(entry.get("exception")),
-        traceback=words.text_of(scrub(traceback)) if traceback else "",
-        worker=words.name(str(entry.get("worker") or "")),
+        traceback=formatting.text_of(scrub(traceback)) if traceback else "",
+        worker=formatting.name(str(entry.get("worker") or "")),
         started_at=_moment(entry.get("started_at")),
         failed_at=_moment(entry.get("failed_at")),
     )
@@ -245,7 +245,7 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
 def exception_class(recorded: Any) -> str:
     """Return the path of a class of exceptions; nothing else that may stand in its place is told."""
     text = str(recorded or "")
-    return words.name(text) if all(part.isidentifier() or part == "<locals>" for part in text.split(".")) else ""
+    return formatting.name(text) if all(part.isidentifier() or part == "<locals>" for part in text.split(".")) else ""
 
 
 def _pretty(stored: str) -> str:
@@ -269,6 +269,6 @@ def _json(value: Any) -> str:
 
 def _moment(text: Any) -> datetime | None:
     try:
-        return words.utc(parse_datetime(str(text)))
+        return formatting.utc(parse_datetime(str(text)))
     except (ValueError, OverflowError):
         return None

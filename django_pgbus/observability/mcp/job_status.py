@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Situation
-from django_pgbus.observability.mcp import words
+from django_pgbus.observability.mcp import formatting
 
 ENDED: Final = {
     "succeeded": "It ran, and succeeded.",
@@ -31,14 +31,14 @@ def standing(job: Any, situation: Situation) -> Stands:
     """Return how a job stands, wherever it is."""
     found = job_status.standing(job, situation)
     if job.state == "dead":
-        reason = DIED.get(job.reason, words.name(job.reason))
+        reason = DIED.get(job.reason, formatting.name(job.reason))
     elif job.state in ENDED:
         reason = _noted(job)
     else:
-        reason = words.text_of(str(found.reason))
-    return Stands(str(found.state), reason, words.text_of(found.command))
+        reason = formatting.text_of(str(found.reason))
+    return Stands(str(found.state), reason, formatting.text_of(found.command))
 
 
 def _noted(job: Any) -> str:
-    note = words.name(job.reason) if job.state == "discarded" else ""
+    note = formatting.name(job.reason) if job.state == "discarded" else ""
     return f"{ENDED.get(job.state, '')} {note}".strip()
