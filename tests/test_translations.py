@@ -20,7 +20,7 @@ from django.urls import reverse
 from django.utils import translation
 from django.utils.formats import date_format
 
-from django_pgbus.admin import words
+from django_pgbus.admin.common import formatting
 
 PACKAGE = Path(__file__).parents[1] / "django_pgbus"
 LANGUAGES = {"de": "nplurals=2; plural=(n != 1);", "fr": "nplurals=2; plural=(n > 1);"}
@@ -168,7 +168,7 @@ def test_django_finds_the_catalogs() -> None:
 def test_dates_are_as_short_as_the_language_allows(language: str, name: str) -> None:
     at = datetime(2026, 11, 30, 21, 21, 8)
     with translation.override(language):
-        assert words.moment(at) == f"{date_format(at, name)} 21:21:08".replace(
+        assert formatting.moment(at) == f"{date_format(at, name)} 21:21:08".replace(
             " ", "\u00a0", 2 if language == "en" else 0
         )
 

@@ -11,16 +11,16 @@ from __future__ import annotations
 from django.contrib import admin
 from django.contrib.admin.sites import AdminSite
 
-from django_pgbus.admin.batches import BatchAdmin
-from django_pgbus.admin.dead_letters import DeadLetterAdmin
-from django_pgbus.admin.events import EventsAdmin
-from django_pgbus.admin.insights import InsightsAdmin
-from django_pgbus.admin.jobs import ArchivedAdmin, DelayedAdmin, MessageAdmin
-from django_pgbus.admin.locks import LocksAdmin
-from django_pgbus.admin.parked import ParkedAdmin
+from django_pgbus.admin.batches.pages import BatchAdmin
+from django_pgbus.admin.events.page import EventsAdmin
+from django_pgbus.admin.insights.page import InsightsAdmin
+from django_pgbus.admin.jobs.dead_letters import DeadLetterAdmin
+from django_pgbus.admin.jobs.pages import ArchivedAdmin, DelayedAdmin, MessageAdmin
+from django_pgbus.admin.jobs.parked import ParkedAdmin
+from django_pgbus.admin.locks.page import LocksAdmin
 from django_pgbus.admin.queues import QueueAdmin
 from django_pgbus.admin.schedules.page import ScheduleAdmin
-from django_pgbus.admin.streams import StreamsAdmin
+from django_pgbus.admin.streams.pages import StreamsAdmin
 from django_pgbus.admin.workers import WorkerAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore

@@ -16,8 +16,8 @@ from django.urls import URLPattern, path
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin import words
-from django_pgbus.admin.base import PgbusAdmin, within_bounds
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import InvalidQueue
@@ -99,7 +99,7 @@ class QueueAdmin(PgbusAdmin):
             "title": _("Queues"),
             "rows": [self._row(request, queue, workers, may_pause=may_pause) for queue in queues],
             "may_pause": may_pause,
-            "most": words.number(stats.MOST_QUEUES) if len(queues) >= stats.MOST_QUEUES else "",
+            "most": formatting.number(stats.MOST_QUEUES) if len(queues) >= stats.MOST_QUEUES else "",
         }
         return self.page(request, "queues.html", {**context, **(extra_context or {})})
 
@@ -130,15 +130,15 @@ class QueueAdmin(PgbusAdmin):
     ) -> dict[str, Any]:
         serving = len(worker_stats.serving(queue.name, workers))
         return {
-            "name": words.showable(queue.name),
+            "name": formatting.showable(queue.name),
             **state_of(queue, serving),
             "cells": [
                 self._cell(request, queue.ready, Message, queue=queue.name, state="ready"),
-                {"text": "" if queue.oldest_ready is None else words.age(queue.oldest_ready), "url": ""},
+                {"text": "" if queue.oldest_ready is None else formatting.age(queue.oldest_ready), "url": ""},
                 self._cell(request, queue.running, Message, queue=queue.name, state="running"),
                 self._cell(request, queue.delayed, Delayed, queue=queue.name),
                 self._cell(request, queue.dead, DeadLetter, queue=queue.name),
-                {"text": words.number(serving), "url": ""},
+                {"text": formatting.number(serving), "url": ""},
             ],
             "switch": _switch_for(queue).label,
             "switch_url": self.url(_switch_for(queue).name, _to_segment(queue.name)) if may_pause else "",
@@ -146,7 +146,7 @@ class QueueAdmin(PgbusAdmin):
         }
 
     def _cell(self, request: HttpRequest, count: Count, model: Any, **query: str) -> dict[str, str]:
-        return {"text": words.count(count), "url": self.link(request, model, **query) if count else ""}
+        return {"text": formatting.count(count), "url": self.link(request, model, **query) if count else ""}
 
     # --- the switches -------------------------------------------------------------------------------------
 
@@ -155,7 +155,7 @@ class QueueAdmin(PgbusAdmin):
             raise PermissionDenied
         queue = next((queue for queue in stats.queues() if queue.name == name), None)
         if queue is None:
-            text = gettext("There is no queue %(queue)s.") % {"queue": words.showable(name)}
+            text = gettext("There is no queue %(queue)s.") % {"queue": formatting.showable(name)}
             self.message_user(request, text, messages.WARNING)
             return HttpResponseRedirect(self.url("changelist"))
         match request.method:
@@ -167,11 +167,11 @@ class QueueAdmin(PgbusAdmin):
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
     def _ask(self, request: HttpRequest, switch: Switch, queue: QueueStats) -> HttpResponse:
-        name = {"queue": words.showable(queue.name)}
+        name = {"queue": formatting.showable(queue.name)}
         stands = gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
-            "ready": words.count(queue.ready),
-            "running": words.count(queue.running),
-            "delayed": words.count(queue.delayed),
+            "ready": formatting.count(queue.ready),
+            "running": formatting.count(queue.running),
+            "delayed": formatting.count(queue.delayed),
         }
         context = {
             "title": switch.question % name,
@@ -196,7 +196,7 @@ class QueueAdmin(PgbusAdmin):
         except InvalidQueue as error:  # a name that somebody wrote into the table by hand
             self.message_user(request, str(error), messages.ERROR)
             return
-        self.message_user(request, switch.done % {"queue": words.showable(name)}, messages.SUCCESS)
+        self.message_user(request, switch.done % {"queue": formatting.showable(name)}, messages.SUCCESS)
 
 
 def _to_segment(name: str) -> str:
@@ -219,7 +219,7 @@ def state_of(queue: QueueStats, serving: int) -> dict[str, Any]:
     """Return the state of a queue in words, and the kind that colours them."""
     if queue.paused:
         by = queue.paused_by or gettext("somebody")
-        since = gettext("by %(person)s, %(time)s") % {"person": by, "time": words.moment(queue.paused_at)}
+        since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.moment(queue.paused_at)}
         return {"kind": "waiting", "state": gettext("paused"), "detail": since}
     if not serving and (queue.ready or queue.running or queue.delayed):
         return {"kind": "lost", "state": gettext("no worker"), "detail": gettext("what waits here stays")}

@@ -10,8 +10,8 @@ from django.urls import URLPattern, path
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin import words
-from django_pgbus.admin.base import PgbusAdmin, within_bounds
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
@@ -42,7 +42,7 @@ class WorkerAdmin(PgbusAdmin):
         context = {
             "title": _("Workers"),
             "rows": [_row(worker, elsewhere=any(one.takes_jobs for one in workers)) for worker in workers],
-            "most": words.number(stats.MOST_WORKERS) if len(workers) >= stats.MOST_WORKERS else "",
+            "most": formatting.number(stats.MOST_WORKERS) if len(workers) >= stats.MOST_WORKERS else "",
         }
         return self.page(request, "workers.html", {**context, **(extra_context or {})})
 
@@ -52,19 +52,20 @@ def _row(worker: WorkerStats, *, elsewhere: bool) -> dict[str, Any]:
     if worker.health is Health.SILENT and not elsewhere:
         detail = NOWHERE
     return {
-        "name": words.showable(worker.name),
-        "process": gettext("process %(pid)s on %(host)s") % {"pid": worker.pid, "host": words.showable(worker.host)},
+        "name": formatting.showable(worker.name),
+        "process": gettext("process %(pid)s on %(host)s")
+        % {"pid": worker.pid, "host": formatting.showable(worker.host)},
         "kind": kind,
         "state": state,
-        "detail": detail % {"time": words.moment(worker.beat_at)} if worker.health is Health.SILENT else detail,
+        "detail": detail % {"time": formatting.moment(worker.beat_at)} if worker.health is Health.SILENT else detail,
         "dispatcher": worker.dispatcher,
-        "queues": words.showable(worker.queues),
-        "streams": words.showable(worker.streams) if worker.streams else "",
-        "running": words.number(worker.running),
-        "capacity": words.number(worker.capacity),
-        "superseded": words.number(worker.superseded) if worker.superseded else "",
+        "queues": formatting.showable(worker.queues),
+        "streams": formatting.showable(worker.streams) if worker.streams else "",
+        "running": formatting.number(worker.running),
+        "capacity": formatting.number(worker.capacity),
+        "superseded": formatting.number(worker.superseded) if worker.superseded else "",
         "many_superseded": worker.superseded,
-        "beat": gettext("%(age)s ago") % {"age": words.age(worker.silent_for)},
-        "started": words.moment(worker.started_at),
+        "beat": gettext("%(age)s ago") % {"age": formatting.age(worker.silent_for)},
+        "started": formatting.moment(worker.started_at),
         "version": worker.version,
     }

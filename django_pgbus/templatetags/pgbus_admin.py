@@ -13,6 +13,6 @@ register = template.Library()
 def pgbus_overview(context: dict[str, Any]) -> dict[str, Any]:
     """Show how the things stand whose pages this person may see."""
     # Django imports every tag library, also in a project that has not installed the admin.
-    from django_pgbus.admin.overview import overview
+    from django_pgbus.admin.overview.page import overview
 
     return overview(context.get("app_list") or [])

@@ -13,7 +13,9 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin import all_jobs, bounds, job_tabs
+from django_pgbus.admin.common import limits
+from django_pgbus.admin.jobs import all_jobs
+from django_pgbus.admin.jobs import tabs as job_tabs
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.tasks import stats
 from tests.admin import rows
@@ -235,7 +237,7 @@ def test_a_part_that_takes_too_long_says_so_and_the_rest_is_shown(
                 cursor.execute("SELECT pg_sleep(10)")
         return newest(some, *args)
 
-    monkeypatch.setattr(bounds, "PATIENCE", 50)
+    monkeypatch.setattr(limits, "PATIENCE", 50)
     monkeypatch.setattr(stats, "newest", slow)
     shown = found(admin_client)
     assert places.dead.pk not in shown

@@ -17,7 +17,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import Batch
-from django_pgbus.admin.batches import BatchAdmin
+from django_pgbus.admin.batches.pages import BatchAdmin
 from django_pgbus.batches import stats, stats_sql
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import DeadLetter, UniquenessKey

@@ -12,7 +12,7 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin import bounds, reading
+from django_pgbus.admin.common import limits, sections
 from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
 from tests.admin import rows
 from tests.admin.stream_rows import a_group, a_stream
@@ -183,8 +183,8 @@ def slow(*args: Any, **kwargs: Any) -> Any:
 
 
 def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bounds, "PATIENCE", 50)
-    monkeypatch.setattr(reading, "PATIENCE", 1_000)
+    monkeypatch.setattr(limits, "PATIENCE", 50)
+    monkeypatch.setattr(sections, "PATIENCE", 1_000)
     monkeypatch.setattr("django_pgbus.queues.stats.names", slow)
     monkeypatch.setattr("django_pgbus.queues.stats.queues", slow)
     for name, query in (("message", {"o": "-1"}), ("queuestate", {})):
@@ -204,7 +204,7 @@ def timeout() -> str:
 def test_the_time_limit_ends_with_the_page() -> None:
     with transaction.atomic():
         before = timeout()
-        with bounds.bounded():
+        with limits.bounded():
             assert timeout() == "5s"
         assert timeout() == before
 
@@ -212,11 +212,11 @@ def test_the_time_limit_ends_with_the_page() -> None:
 def test_a_shorter_limit_of_the_project_stays() -> None:
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SET LOCAL statement_timeout = '700ms'")
-        with bounds.bounded():
+        with limits.bounded():
             assert timeout() == "700ms"
         assert timeout() == "700ms"
 
 
 def test_other_errors_are_passed_on() -> None:
-    with pytest.raises(ZeroDivisionError), bounds.bounded():
+    with pytest.raises(ZeroDivisionError), limits.bounded():
         raise ZeroDivisionError

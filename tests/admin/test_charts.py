@@ -8,8 +8,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from django.utils import translation
 
-from django_pgbus.admin import charts, words
-from django_pgbus.admin.charts import HEIGHT, WIDTH, Series
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.insights import charts
+from django_pgbus.admin.insights.charts import HEIGHT, WIDTH, Series
 
 BEGIN = datetime(2026, 11, 30, 12, tzinfo=UTC)
 
@@ -64,9 +65,9 @@ def test_a_line_of_seconds_ends_where_there_is_no_number() -> None:
     assert [row["cells"][0].replace("\u00a0", " ") for row in drawn["rows"]] == [
         "200 ms",
         "400 ms",
-        words.NOTHING,
+        formatting.NOTHING,
         "500 ms",
-        words.NOTHING,
+        formatting.NOTHING,
     ]
 
 
@@ -103,7 +104,7 @@ def test_the_language_changes_the_words_and_not_the_geometry() -> None:
     [(0, "0%"), (1, "100%"), (0.5, "50.0%"), (0.0123, "1.2%"), (0.0001, "below 0.05%"), (0.9996, "above 99.95%")],
 )
 def test_a_share_in_percent(share: float, text: str) -> None:
-    assert words.percent(share).replace("\u00a0", " ") == text
+    assert formatting.percent(share).replace("\u00a0", " ") == text
 
 
 @pytest.mark.parametrize(
@@ -111,4 +112,4 @@ def test_a_share_in_percent(share: float, text: str) -> None:
     [(0, "0"), (0.001, "below 0.01"), (0.034, "0.03"), (1.26, "1.3"), (12, "12"), (99.96, "100"), (1234.5, "1,234")],
 )
 def test_a_rate_has_as_many_places_as_matter(value: float, text: str) -> None:
-    assert words.decimal(value) == text
+    assert formatting.decimal(value) == text

@@ -10,7 +10,7 @@ from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin import contents
+from django_pgbus.admin.common import payloads
 from django_pgbus.models import Message
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows, tasks
@@ -50,7 +50,7 @@ def test_sensitive_arguments_are_masked_wherever_the_job_is(make: Any, admin_cli
 def test_a_result_loses_what_json_writes_otherwise(secret: Any) -> None:
     """Also where the page cuts it: half of a secret is one too."""
     said = {"used": secret, "list": ["x" * 19_950, secret], f"of {secret}": 1}
-    text = contents.result(json.dumps(said), rows.payload(1, token=secret), tasks.charge)
+    text = payloads.result(json.dumps(said), rows.payload(1, token=secret), tasks.charge)
     for half in (str(secret)[:6], json.dumps(secret)[1:6]):
         assert half not in text
 
@@ -131,7 +131,7 @@ def test_any_history_can_be_looked_at(errors: Any, admin_client: Client) -> None
 
 def test_attempts_are_told_from_the_last_to_the_first() -> None:
     errors = [rows.error(attempt=number, traceback=f"ValueError: {number}") for number in (1, 2, 3)]
-    found = contents.attempts(errors, rows.payload(1), tasks.import_order)
+    found = payloads.attempts(errors, rows.payload(1), tasks.import_order)
     assert [attempt.number for attempt in found] == [3, 2, 1]
     assert found[0].failed_at is not None
 
@@ -149,4 +149,4 @@ def test_attempts_are_told_from_the_last_to_the_first() -> None:
     ],
 )
 def test_the_line_that_says_what_went_wrong(exception: Any, traceback: Any, line: str) -> None:
-    assert contents.last_line(exception, traceback) == line
+    assert payloads.last_line(exception, traceback) == line

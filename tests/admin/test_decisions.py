@@ -13,8 +13,8 @@ from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin import decisions, progress
-from django_pgbus.admin.lists import NEW_FRAME
+from django_pgbus.admin.common import actions, progress
+from django_pgbus.admin.common.lists import NEW_FRAME
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
@@ -168,7 +168,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out thirty, seven per transaction."""
     for module in ("decisions", "bounds"):
         monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 30)
-    monkeypatch.setattr(decisions, "BATCH", 7)
+    monkeypatch.setattr(actions, "BATCH", 7)
 
 
 def fields(response: Any) -> dict[str, str]:

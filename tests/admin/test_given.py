@@ -10,7 +10,7 @@ from django.db import transaction
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin.given import parsed_moment
+from django_pgbus.admin.common.params import parsed_moment
 from tests.admin.conftest import Places
 
 pytestmark = pytest.mark.django_db

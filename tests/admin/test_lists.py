@@ -12,7 +12,7 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin import bounds
+from django_pgbus.admin.common import limits
 from django_pgbus.models import QueueState
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
@@ -210,8 +210,8 @@ def test_a_dead_letter_says_what_killed_it(admin_client: Client) -> None:
 def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.base.REACH", 3)
-    monkeypatch.setattr("django_pgbus.admin.lists.REACH", 3)
+    monkeypatch.setattr("django_pgbus.admin.common.base.REACH", 3)
+    monkeypatch.setattr("django_pgbus.admin.common.lists.REACH", 3)
     jobs = [
         rows.an_archived(outcome="discarded", finished_at=rows.now() - timedelta(minutes=ago)).pk for ago in range(6)
     ]
@@ -226,7 +226,7 @@ def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
 def test_beyond_the_limit_numbers_are_estimated_and_pages_end(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(bounds, "LIMIT", 120)
+    monkeypatch.setattr(limits, "LIMIT", 120)
     for number in range(130):
         rows.a_message(payload=rows.payload(number))
     listing = listed(admin_client, "message")
@@ -234,8 +234,8 @@ def test_beyond_the_limit_numbers_are_estimated_and_pages_end(
     # What the planner believes, if autovacuum has just counted what another test left for a moment.
     assert listing.shown == "120+" or listing.shown.startswith("about ")
     assert listing.paginator.num_pages == 3
-    monkeypatch.setattr(bounds.ESTIMATE.__class__, "row", lambda self, **_: type("Row", (), {"number": 1_234_567.0}))
-    paginator = bounds.BoundedPaginator(listing.root_queryset, 50)
+    monkeypatch.setattr(limits.ESTIMATE.__class__, "row", lambda self, **_: type("Row", (), {"number": 1_234_567.0}))
+    paginator = limits.BoundedPaginator(listing.root_queryset, 50)
     assert paginator.shown == "about 1,230,000"
 
 

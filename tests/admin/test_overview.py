@@ -16,7 +16,8 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils.safestring import mark_safe
 
-from django_pgbus.admin import overview, reading, words
+from django_pgbus.admin.common import formatting, sections
+from django_pgbus.admin.overview import page as overview_page
 from django_pgbus.diagnostics import problems
 from django_pgbus.diagnostics.problems import Held
 from django_pgbus.models import QueueState, StreamLog
@@ -102,7 +103,7 @@ def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) ->
         "dead letters": "2",
         "worker": "1",
         "finished a minute": "0",
-        "failures": words.NOTHING,
+        "failures": formatting.NOTHING,
     }
     assert plain(found["parked"]["note"]) == "oldest for 2 h 0 min"
     assert found["dead letters"]["note"] == "1 in the last hour"
@@ -156,7 +157,7 @@ def test_the_queues_say_who_works_on_them(admin_client: Client) -> None:
 def test_of_many_queues_those_are_shown_that_need_somebody(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.overview_tables.MOST", 3)
+    monkeypatch.setattr("django_pgbus.admin.overview.tables.MOST", 3)
     rows.a_worker(queues="a*, b*: 5")
     rows.a_message(queue="a1")
     rows.a_message(queue="a2", ready_at=rows.now() - timedelta(minutes=3))
@@ -219,8 +220,8 @@ def test_the_parked_card_links_to_the_parked_jobs_for_a_user_who_may_not_see_loc
 
 def test_only_what_somebody_sees_is_asked_for(places: Places, login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[str] = []
-    for name, part in overview.PARTS.items():
-        monkeypatch.setitem(overview.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
+    for name, part in overview_page.PARTS.items():
+        monkeypatch.setitem(overview_page.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
     shown(login("view_blockedexecution"))
     assert asked == ["parked"]
 
@@ -271,7 +272,7 @@ def test_without_a_worker_it_says_since_when(admin_client: Client) -> None:
     gone = rows.a_worker(beat_at=rows.now() - timedelta(minutes=5))
     found = warned(admin_client)
     (text,) = [text for text in found if text.startswith("No worker is running")]
-    assert words.clock(gone.beat_at) in text
+    assert formatting.clock(gone.beat_at) in text
     assert found[text] == listed("worker")
     assert found["1 worker fell silent."] == listed("worker")
 
@@ -338,7 +339,7 @@ def test_an_open_transaction_is_found_with_whose_it_is() -> None:
 
 
 def test_a_prepared_transaction_is_ended_under_its_own_name() -> None:
-    from django_pgbus.admin.overview_tables import transaction
+    from django_pgbus.admin.overview.tables import transaction
 
     held = Held(prepared=True, name="it's", about="shop", seconds=700.0, holds_snapshot=True)
     assert transaction(held)["end"] == "ROLLBACK PREPARED 'it''s'"
@@ -372,7 +373,7 @@ def slow() -> Any:
         cursor.execute("SELECT pg_sleep(20)")
 
 
-@pytest.mark.parametrize("part", overview.PARTS)
+@pytest.mark.parametrize("part", overview_page.PARTS)
 @pytest.mark.parametrize(
     "fault",
     [pytest.param(away, marks=pytest.mark.extended), pytest.param(wrong, marks=pytest.mark.extended), failing],
@@ -381,12 +382,12 @@ def slow() -> Any:
 def test_a_part_that_fails_leaves_the_others_alone(
     part: str, fault: Callable[[], Any], places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(overview.PARTS, part, replace(overview.PARTS[part], ask=fault))
+    monkeypatch.setitem(overview_page.PARTS, part, replace(overview_page.PARTS[part], ask=fault))
     response = shown(admin_client)
-    assert response.context["unread"] == [str(overview.PARTS[part].label)]
+    assert response.context["unread"] == [str(overview_page.PARTS[part].label)]
     text = response.content.decode()
     assert "This cannot be read just now:" in text
-    read = {card["label"] for card in response.context["cards"] if card["number"] != words.NOTHING}
+    read = {card["label"] for card in response.context["cards"] if card["number"] != formatting.NOTHING}
     missing = {
         "queues": {"ready", "oldest ready", "running", "delayed", "dead letters", "dead letter"},
         "situation": {"worker"},
@@ -401,8 +402,8 @@ def test_a_part_that_fails_leaves_the_others_alone(
 def test_a_part_that_takes_too_long_says_so(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reading, "PATIENCE", 1_000)
-    monkeypatch.setitem(overview.PARTS, "parked", replace(overview.PARTS["parked"], ask=slow))
+    monkeypatch.setattr(sections, "PATIENCE", 1_000)
+    monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=slow))
     response = shown(admin_client)
     assert response.context["unread"] == ["parked jobs (took too long)"]
     assert cards(admin_client)["ready"]["number"] == "1"
@@ -411,10 +412,10 @@ def test_a_part_that_takes_too_long_says_so(
 def test_without_the_database_the_list_is_of_use_still(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reading, "bounded", lambda patience: away())
+    monkeypatch.setattr(sections, "bounded", lambda patience: away())
     response = shown(admin_client)
-    assert len(response.context["unread"]) == len(overview.PARTS)
-    assert {card["number"] for card in response.context["cards"]} == {words.NOTHING}
+    assert len(response.context["unread"]) == len(overview_page.PARTS)
+    assert {card["number"] for card in response.context["cards"]} == {formatting.NOTHING}
     text = response.content.decode()
     assert "The queues cannot be read just now." in text
     assert f'href="{listed("semaphore")}"' in text
@@ -423,10 +424,10 @@ def test_without_the_database_the_list_is_of_use_still(
 def test_a_fault_of_ours_is_logged(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setitem(overview.PARTS, "parked", replace(overview.PARTS["parked"], ask=away))
+    monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=away))
     shown(admin_client)
     assert not caplog.records
-    monkeypatch.setitem(overview.PARTS, "parked", replace(overview.PARTS["parked"], ask=wrong))
+    monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=wrong))
     shown(admin_client)
     assert [record.exc_info[0] for record in caplog.records if record.name == "django_pgbus"] == [ValueError]
 

@@ -14,7 +14,8 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin import entry_decisions, stream_words
+from django_pgbus.admin.streams import entry_actions
+from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.diagnostics.job_status import Kind, situation
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog, Worker
 from django_pgbus.queues.stats import Count
@@ -87,11 +88,11 @@ def only(stream: StreamLog) -> GroupState:
 def standing(stream: StreamLog) -> Any:
     state = stats.stream(stream.pk)
     assert state is not None
-    return stream_words.standing(state, state.groups[0], situation())
+    return stream_labels.standing(state, state.groups[0], situation())
 
 
 def held(stream: StreamLog) -> str:
-    return " ".join(stream_words.holds(only(stream), situation()))
+    return " ".join(stream_labels.holds(only(stream), situation()))
 
 
 # --- how far a group is -------------------------------------------------------------------------------
@@ -461,7 +462,7 @@ def test_an_entry_of_another_stream_is_not_shown(admin_client: Client) -> None:
 
 
 def test_many_partitions_are_shown_by_their_ends(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.admin.streams.MOST_PARTITIONS_SHOWN", 2)
+    monkeypatch.setattr("django_pgbus.admin.streams.pages.MOST_PARTITIONS_SHOWN", 2)
     stream = a_stream(entries=45, partition_size=10)
     found = shown(admin_client, stream)["partitions"]
     assert found["rows"][0]["lower"] == "1"
@@ -672,7 +673,7 @@ def test_chosen_entries_are_discarded_but_not_one_that_runs(admin_client: Client
 def test_all_dead_letters_of_a_group_are_decided_about_in_batches(
     name: str, left: int, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(entry_decisions, "BATCH", 2)
+    monkeypatch.setattr(entry_actions, "BATCH", 2)
     stream = a_stream(entries=9)
     group, other = a_group(stream, claimed=9), a_group(stream, "audit", claimed=9)
     for nth in range(1, 4):
@@ -818,7 +819,7 @@ def slow(*args: Any, **kwargs: Any) -> Any:
 
 def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=2)
-    monkeypatch.setattr("django_pgbus.admin.bounds.PATIENCE", 50)
+    monkeypatch.setattr("django_pgbus.admin.common.limits.PATIENCE", 50)
     monkeypatch.setattr("django_pgbus.streams.stats.partitions", slow)
     monkeypatch.setattr("django_pgbus.streams.stats.overview", slow)
     for path in (address(stream), reverse("admin:pgbus_streamlog_changelist")):

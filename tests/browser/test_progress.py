@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from django.urls import reverse
 
-from django_pgbus.admin import decisions
+from django_pgbus.admin.common import actions
 from django_pgbus.models import Archived, DeadLetter, Message
 from tests.admin.rows import a_dead_letter, now, payload
 from tests.browser.checks import NARROW, keep, layout_faults, reach, stop_clock, violations
@@ -25,7 +25,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out ten."""
     for module in ("decisions", "bounds"):
         monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 10)
-    monkeypatch.setattr(decisions, "BATCH", 5)
+    monkeypatch.setattr(actions, "BATCH", 5)
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin import words
+from django_pgbus.admin.common import formatting
 from django_pgbus.concurrency import stats
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
@@ -66,8 +66,8 @@ SHOWN: dict[str, Any] = {
 
 
 def _written(parked: float, oldest: float, slots: float, at_limit: float) -> Numbers:
-    number = [words.count(Count(int(value))) for value in (parked, slots, at_limit)]
-    return number[0], words.age(oldest), number[1], number[2]
+    number = [formatting.count(Count(int(value))) for value in (parked, slots, at_limit)]
+    return number[0], formatting.age(oldest), number[1], number[2]
 
 
 @pytest.mark.extended

@@ -14,8 +14,8 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin import words
-from django_pgbus.admin.base import PgbusAdmin
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidSchedule, JobNotUnique, ScheduleDoesNotExist
@@ -133,7 +133,7 @@ ACTIONS: Final = (
 
 def action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, action: Action) -> HttpResponse:
     """Ask for confirmation, or perform the confirmed action. The caller checks the permission."""
-    named, back = {"name": words.showable(schedule.name)}, admin.url("change", schedule.pk)
+    named, back = {"name": formatting.showable(schedule.name)}, admin.url("change", schedule.pk)
     if request.POST.get("post") != "yes":
         context = {
             "title": action.question % named,

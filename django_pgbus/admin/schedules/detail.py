@@ -7,15 +7,15 @@ from typing import Any
 from django.http import HttpRequest
 from django.utils.translation import gettext
 
-from django_pgbus.admin import contents, words
-from django_pgbus.admin.base import PgbusAdmin
+from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.common.markup import shown_path
 from django_pgbus.admin.schedules.actions import ACTIONS, has_permission
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, why_not_editable
 from django_pgbus.admin.schedules.outcomes import JobLinks, last_outcome, skip_reason
 from django_pgbus.admin.schedules.states import SOURCES, shown_state
 from django_pgbus.admin.schedules.timing_words import shown_timing
 from django_pgbus.admin.schedules.upcoming import shown_slots, timing_of
-from django_pgbus.admin.shown import shown_path
 from django_pgbus.schedules.skips import read_skips
 from django_pgbus.tasks.lookup import task_at
 
@@ -25,12 +25,12 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
     task, skips = task_at(schedule.task), read_skips(schedule.skips)
     jobs = JobLinks(admin, request, [schedule.last_job_id, *(skip.job_id for skip in skips)])
     # The task may have declared an argument sensitive since the error was recorded.
-    schedule.error = contents.attempts([{"traceback": schedule.error}], schedule.payload, task)[0].traceback
+    schedule.error = payloads.attempts([{"traceback": schedule.error}], schedule.payload, task)[0].traceback
     is_enabled = schedule.state not in {"paused", "removed"}
     facts = [
         (gettext("timing"), shown_timing(timing_of(schedule))),
-        (gettext("next run"), words.moment(schedule.next_slot) if is_enabled else words.NOTHING),
-        (gettext("last run"), words.moment(schedule.last_slot) or words.NOTHING),
+        (gettext("next run"), formatting.moment(schedule.next_slot) if is_enabled else formatting.NOTHING),
+        (gettext("last run"), formatting.moment(schedule.last_slot) or formatting.NOTHING),
         (gettext("last outcome"), last_outcome(schedule, jobs)),
         (gettext("missed slots"), MISSED_CHOICES.get(schedule.missed, schedule.missed)),
         (gettext("maximum number of missed slots"), schedule.max_missed if schedule.missed == "all" else None),
@@ -39,11 +39,11 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         (gettext("queue"), schedule.queue),
         (gettext("priority"), schedule.priority),
         (gettext("backend"), schedule.backend),
-        (gettext("created at"), words.moment(schedule.created_at)),
+        (gettext("created at"), formatting.moment(schedule.created_at)),
     ]
     return {
-        "title": words.showable(schedule.name),
-        "crumb": words.showable(schedule.name),
+        "title": formatting.showable(schedule.name),
+        "crumb": formatting.showable(schedule.name),
         "state": shown_state(schedule.state),
         "explanation": _explanation(schedule),
         "buttons": _buttons(admin, request, schedule),
@@ -51,28 +51,31 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         "facts": [(label, value) for label, value in facts if value is not None],
         "task": shown_path(schedule.task),
         "is_task_missing": task is None,
-        "arguments": contents.arguments(schedule.payload, task),
+        "arguments": payloads.arguments(schedule.payload, task),
         "slots": shown_slots(timing_of(schedule)) if is_enabled else [],
         "skips": [
             {
-                "first": words.moment(skip.first),
-                "last": words.moment(skip.last),
-                "count": gettext("many") if skip.count is None else words.number(skip.count),
+                "first": formatting.moment(skip.first),
+                "last": formatting.moment(skip.last),
+                "count": gettext("many") if skip.count is None else formatting.number(skip.count),
                 "reason": skip_reason(skip),
                 "job": jobs.shown(skip.job_id),
             }
             for skip in skips
         ],
         "traceback": schedule.error,
-        "error_at": words.moment(schedule.error_at),
+        "error_at": formatting.moment(schedule.error_at),
     }
 
 
 def _explanation(schedule: Any) -> str:
     match schedule.state:
         case "paused":
-            person = words.showable(schedule.paused_by) or gettext("somebody")
-            return gettext("by %(person)s, %(time)s") % {"person": person, "time": words.moment(schedule.paused_at)}
+            person = formatting.showable(schedule.paused_by) or gettext("somebody")
+            return gettext("by %(person)s, %(time)s") % {
+                "person": person,
+                "time": formatting.moment(schedule.paused_at),
+            }
         case "failing":
             return gettext("Workers cannot enqueue its job, and keep trying. See the error below.")
         case "late":

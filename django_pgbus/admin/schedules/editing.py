@@ -11,8 +11,8 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.translation import gettext, override
 from django.views.decorators.debug import sensitive_variables
 
-from django_pgbus.admin import words
-from django_pgbus.admin.base import PgbusAdmin
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.schedules.forms import ScheduleForm, why_not_editable
 from django_pgbus.admin.schedules.timing_words import shown_timing
 from django_pgbus.admin.schedules.upcoming import shown_slots
@@ -33,7 +33,7 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
         title = gettext("Add schedule")
         context = {"back": admin.url("changelist"), "needs_setting": not get_settings().SCHEDULABLE_TASKS}
     else:
-        title = gettext("Edit schedule %(name)s") % {"name": words.showable(schedule.name)}
+        title = gettext("Edit schedule %(name)s") % {"name": formatting.showable(schedule.name)}
         context = {"back": admin.url("change", schedule.pk), "refusal": why_not_editable(schedule)}
     context |= {"title": title, "crumb": title}
     if context.get("needs_setting") or context.get("refusal"):
@@ -46,7 +46,7 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
         except (InvalidSchedule, InvalidPayload, InvalidTask) as error:
             form.add_refusal(error)
         else:
-            text = gettext("Saved schedule %(name)s.") % {"name": words.showable(saved.name)}
+            text = gettext("Saved schedule %(name)s.") % {"name": formatting.showable(saved.name)}
             admin.message_user(request, text, messages.SUCCESS)
             return HttpResponseRedirect(admin.url("change", saved.pk))
     if form.timing is not None:

@@ -17,8 +17,9 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters
 
-from django_pgbus.admin import words
-from django_pgbus.admin.base import PgbusAdmin, within_bounds
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
+from django_pgbus.admin.common.markup import shown_path
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
 from django_pgbus.admin.schedules.detail import detail_context
 from django_pgbus.admin.schedules.editing import form_view
@@ -26,7 +27,6 @@ from django_pgbus.admin.schedules.outcomes import JobLinks, last_outcome
 from django_pgbus.admin.schedules.states import STATE, SourceFilter, StateFilter, shown_state
 from django_pgbus.admin.schedules.timing_words import shown_timing
 from django_pgbus.admin.schedules.upcoming import timing_of, upcoming_context
-from django_pgbus.admin.shown import shown_path
 
 METHODS = ("GET", "HEAD", "POST")
 
@@ -158,12 +158,12 @@ class ScheduleAdmin(PgbusAdmin):
     @admin.display(description=_("next run"), ordering="next_slot")
     def next_run(self, obj: Any) -> str:
         """Return the next slot, unless the schedule is paused or removed."""
-        return words.NOTHING if obj.state in {"paused", "removed"} else words.clock(obj.next_slot)
+        return formatting.NOTHING if obj.state in {"paused", "removed"} else formatting.clock(obj.next_slot)
 
     @admin.display(description=_("last run"))
     def last_run(self, obj: Any) -> str:
         """Return the slot of the last job."""
-        return words.clock(obj.last_slot) or words.NOTHING
+        return formatting.clock(obj.last_slot) or formatting.NOTHING
 
     @admin.display(description=_("last outcome"))
     def outcome(self, obj: Any) -> Any:

@@ -14,7 +14,7 @@ from django.utils.text import capfirst
 from django.utils.translation import gettext_lazy as _
 from django.utils.translation import pgettext_lazy
 
-from django_pgbus.admin.lists import ChoiceFilter
+from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.conf import database
 from django_pgbus.schedules.models import Schedule
 

@@ -20,7 +20,7 @@ from django.utils.safestring import SafeString
 from django.utils.text import get_text_list
 from django.utils.translation import gettext, ngettext
 
-from django_pgbus.admin import words
+from django_pgbus.admin.common import formatting
 from django_pgbus.schedules.timing import EPOCH, Timing
 
 MAX_LISTED: Final = 6  # times of the day, or days of the month
@@ -32,7 +32,7 @@ def shown_timing(timing: Timing) -> SafeString:
     description = describe(timing)
     if timing.cron is None:
         return format_html("{}", description)
-    cron, zone = words.showable(timing.cron), words.showable(timing.timezone)
+    cron, zone = formatting.showable(timing.cron), formatting.showable(timing.timezone)
     if not description:
         return format_html('<code>{}</code> <span class="pgbus-quiet">{}</span>', cron, zone)
     return format_html('{} <span class="pgbus-quiet"><code>{}</code> {}</span>', description, cron, zone)
@@ -60,19 +60,19 @@ def describe(timing: Timing) -> str:
 
 def _interval(every: timedelta) -> str:
     seconds = every.total_seconds()
-    if seconds % words.DAY == 0:
-        number = int(seconds // words.DAY)
+    if seconds % formatting.DAY == 0:
+        number = int(seconds // formatting.DAY)
         text = ngettext("Every day", "Every %(number)s days", number)
-    elif seconds % words.HOUR == 0:
-        number = int(seconds // words.HOUR)
+    elif seconds % formatting.HOUR == 0:
+        number = int(seconds // formatting.HOUR)
         text = ngettext("Every hour", "Every %(number)s hours", number)
-    elif seconds % words.MINUTE == 0:
-        number = int(seconds // words.MINUTE)
+    elif seconds % formatting.MINUTE == 0:
+        number = int(seconds // formatting.MINUTE)
         text = ngettext("Every minute", "Every %(number)s minutes", number)
     else:
         text = ngettext("Every second", "Every %(number)s seconds", 1 if seconds == 1 else 2)
         return text % {"number": number_format(int(seconds) if seconds.is_integer() else seconds)}
-    return text % {"number": words.number(number)}
+    return text % {"number": formatting.number(number)}
 
 
 def _step(times: list[int]) -> int | None:

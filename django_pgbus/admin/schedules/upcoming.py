@@ -10,9 +10,9 @@ from django.http import HttpRequest
 from django.utils.timezone import get_default_timezone, is_aware
 from django.utils.translation import gettext
 
-from django_pgbus.admin import words
-from django_pgbus.admin.base import PgbusAdmin
-from django_pgbus.admin.bounds import BoundedPaginator
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.common.limits import BoundedPaginator
 from django_pgbus.admin.schedules.states import ENABLED, shown_state
 from django_pgbus.admin.schedules.timing_words import shown_timing
 from django_pgbus.schedules import store
@@ -41,9 +41,9 @@ def shown_slots(timing: Timing) -> list[dict[str, str]]:
     """Return the next five slots in the current time zone, and in the schedule's if its offset differs."""
     now, rows = store.database_now(), []
     for slot in next_slots(timing, now):
-        row = {"time": words.moment(slot), "wait": words.age((slot - now).total_seconds())}
+        row = {"time": formatting.moment(slot), "wait": formatting.age((slot - now).total_seconds())}
         if timing.cron is not None:
-            local = words.moment(slot.astimezone(timing.zone).replace(tzinfo=None))
+            local = formatting.moment(slot.astimezone(timing.zone).replace(tzinfo=None))
             row["local"] = "" if local == row["time"] else f"{local} {timing.timezone}"
         rows.append(row)
     return rows
@@ -56,9 +56,9 @@ def upcoming_context(admin: PgbusAdmin, request: HttpRequest) -> dict[str, Any]:
     page = BoundedPaginator(due.order_by("next_slot", "pk"), admin.list_per_page).get_page(request.GET.get("p"))
     rows = [
         {
-            "name": words.showable(schedule.name),
+            "name": formatting.showable(schedule.name),
             "url": admin.url("change", schedule.pk),
-            "time": words.moment(schedule.next_slot),
+            "time": formatting.moment(schedule.next_slot),
             "timing": shown_timing(timing_of(schedule)),
             "runs": _count_runs(schedule, now),
             "state": shown_state(schedule.state),
@@ -75,7 +75,7 @@ def _count_runs(schedule: Schedule, now: datetime) -> str:
     overdue = int((due if is_aware(due) else due.replace(tzinfo=get_default_timezone())) <= now)
     slots = list(takewhile(lambda slot: slot <= end, next_slots(timing, now, MAX_COUNTED + 1)))
     if len(slots) <= MAX_COUNTED:
-        return words.number(overdue + len(slots))
+        return formatting.number(overdue + len(slots))
     if timing.every is not None:
-        return words.number(overdue + (end - slots[0]) // timing.every + 1)
-    return f"{words.number(MAX_COUNTED)}+"
+        return formatting.number(overdue + (end - slots[0]) // timing.every + 1)
+    return f"{formatting.number(MAX_COUNTED)}+"

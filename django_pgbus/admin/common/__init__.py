@@ -1,0 +1,1 @@
+"""Base classes and helpers that all admin pages share."""

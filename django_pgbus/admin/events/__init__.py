@@ -1,0 +1,1 @@
+"""The admin page for events and subscriptions."""

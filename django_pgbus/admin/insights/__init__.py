@@ -1,0 +1,1 @@
+"""The admin page with throughput, latency and failure charts."""

@@ -1,0 +1,1 @@
+"""The admin page for uniqueness keys and concurrency limits."""

@@ -1,0 +1,1 @@
+"""The admin pages for streams, consumer groups and failed entries."""
