@@ -166,7 +166,7 @@ def test_what_came_after_the_confirmation_is_not_touched(places: Places, admin_c
 @pytest.fixture
 def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out thirty, seven per transaction."""
-    for module in ("decisions", "bounds"):
+    for module in ("common.actions", "common.limits"):
         monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 30)
     monkeypatch.setattr(actions, "BATCH", 7)
 

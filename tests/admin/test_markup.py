@@ -94,7 +94,7 @@ def test_on_the_list_of_all_jobs_and_what_it_asks_and_tells(evil: dict[str, Any]
 def test_on_the_page_that_shows_how_far_a_decision_is(
     evil: dict[str, Any], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in ("decisions", "bounds"):
+    for module in ("common.actions", "common.limits"):
         monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 1)
     for _ in range(3):
         rows.a_dead_letter(task=EVIL, queue=EVIL)

@@ -23,7 +23,7 @@ PAUSE = 800  # milliseconds between parts, as in progress.js
 @pytest.fixture(autouse=True)
 def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out ten."""
-    for module in ("decisions", "bounds"):
+    for module in ("common.actions", "common.limits"):
         monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 10)
     monkeypatch.setattr(actions, "BATCH", 5)
 
