@@ -1,0 +1,195 @@
+"""Statements that check the session, probe consumer groups for work, and claim the next range."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.streams.log_statement import LogStatement
+
+# Positions are settled on the primary; its system identifier is half of an epoch.
+SESSION = Statement(
+    sql="""
+    SELECT pg_is_in_recovery() AS standby,
+           pg_current_xact_id_if_assigned() IS NOT NULL AS wrote,
+           (SELECT system_identifier::text FROM pg_control_system()) AS system
+    """
+)
+# Identifies one uninterrupted run of one server. A pooler keeps its clients through a failover or a crash, after which
+# positions and ids may be issued again. Another server has another start time; crash recovery keeps the start time, but
+# resets the statistics. Every role may call both functions. Statements that act on what a worker remembers repeat this text.
+SERVER = Statement(
+    sql="""
+    SELECT extract(epoch FROM pg_postmaster_start_time()) || '/'
+               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
+    """
+)
+# One statement for all groups of a process. `head` is the last position that was handed out, committed or not, and 0 for a
+# sequence that was never used: it stays when retention empties the log. The snapshot's xmin is what observations are
+# proven with; the pair that is stored with the cursor may have been made by anybody.
+PROBE = Statement(
+    sql="""
+    SELECT groups.id, groups.stream_id, cursors.claimed, cursors.committed, cursors.settled_head, cursors.epoch,
+           cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
+           cursors.fence, cursors.epoch = %(system)s::text || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
+           -- Before PostgreSQL 17 whoever may not look gets an error, which would stop all groups.
+           coalesce(CASE WHEN log.may_look THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
+           log.may_look,
+           extract(epoch FROM pg_postmaster_start_time()) || '/'
+               || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server,
+           pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS xmin,
+           groups.paused_at IS NOT NULL AS paused,
+           EXISTS (
+               SELECT FROM pgbus_stream_leases AS lease
+               WHERE lease.group_id = groups.id AND lease.until < statement_timestamp()
+               OFFSET 0
+           ) AS lapsed,
+           (
+               SELECT extract(epoch FROM min(exception.due_at) - statement_timestamp())::float8
+               FROM pgbus_stream_exceptions AS exception
+               WHERE exception.group_id = groups.id AND exception.status = 'ready'
+           ) AS due_in,
+           (
+               SELECT extract(epoch FROM min(exception.until) - statement_timestamp())::float8
+               FROM pgbus_stream_exceptions AS exception
+               WHERE exception.group_id = groups.id AND exception.status = 'running'
+           ) AS lapses_in
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
+    CROSS JOIN LATERAL (
+        SELECT named.sequence, has_sequence_privilege(named.sequence, 'USAGE, SELECT') AS may_look
+        FROM to_regclass('pgbus_stream_' || groups.stream_id || '_position') AS named (sequence)
+    ) AS log
+    WHERE groups.id = ANY (%(groups)s::bigint[])
+    """
+)
+# Whether the next entry is there: with it, there is something to claim whatever is proven.
+NEXT_IS_THERE = LogStatement(
+    sql="""
+    SELECT EXISTS (SELECT FROM pgbus_stream_0 WHERE position = %(position)s::bigint)
+    """
+)
+# Whether somebody attaches a partition just now. A plan may not know a partition yet whose entries its snapshot would show:
+# PostgreSQL makes a commit visible first, then tells other sessions of the new partition, and only then frees the lock on
+# the log. So whoever is to pass a hole that was proven before looks here first, and plans afterwards.
+IS_REPARTITIONED = LogStatement(
+    sql="""
+    SELECT EXISTS (
+        SELECT FROM pg_locks
+        WHERE locktype = 'relation'
+          AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+          AND relation = 'pgbus_stream_0'::regclass
+          AND granted
+          AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')
+    )
+    """
+)
+# One claim; the first statement of its transaction, so that the id it takes is younger than `head`, which an earlier
+# statement has read. What is settled is what the worker knew before: after waiting for the lock the cursor is its newest
+# version, but the log is that of the snapshot, so nothing that a peer has proven meanwhile may be used.
+# `position - claimed > 0` is no condition that partitions are pruned by while the statement runs: PostgreSQL 18 prunes those
+# that have entries, if the cursor was changed while the claim waited for it. By `low` and `upper` they are pruned before.
+# `low` and `upper` keep the planner to one or two partitions; a cursor that stands elsewhere claims nothing, and the
+# worker looks anew. An entry read is an entry leased: only up to `high` are they returned. The first row is the header.
+# Its last value says whether some entries may have been routed. If the cursor changed after the snapshot was taken, a
+# router may have committed rows that only a later statement can see.
+CLAIM = LogStatement(
+    sql="""
+    WITH cursor AS MATERIALIZED (
+        SELECT cursors.claimed, cursors.pending_head, cursors.pending_xid, cursors.ctid AS version
+        FROM pgbus_stream_cursors AS cursors
+        WHERE cursors.group_id = %(group)s::bigint
+          AND cursors.fence = %(fence)s::smallint
+          AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')
+          AND (
+              %(server)s::text <> extract(epoch FROM pg_postmaster_start_time()) || '/'
+                  || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0)
+          ) IS NOT TRUE
+          AND cursors.claimed >= %(low)s::bigint
+          AND cursors.claimed < %(upper)s::bigint
+        ORDER BY cursors.group_id
+        FOR NO KEY UPDATE
+    ), freed AS (
+        DELETE FROM pgbus_stream_leases
+        WHERE token = %(done)s::uuid
+          AND (SELECT count(*) FROM cursor) >= 0
+        RETURNING token
+    ), proof AS MATERIALIZED (
+        SELECT cursor.claimed, %(settled)s::bigint AS settled,
+               cursor.pending_xid IS NULL OR cursor.pending_xid <= pg_snapshot_xmin(pg_current_snapshot()) AS is_free
+        FROM cursor
+        WHERE NOT EXISTS (
+            SELECT FROM pgbus_stream_groups AS groups
+            WHERE groups.id = %(group)s::bigint AND groups.paused_at IS NOT NULL
+        )
+    ), visible AS MATERIALIZED (
+        SELECT position, appended_at, payload
+        FROM pgbus_stream_0
+        WHERE position > %(low)s::bigint
+          AND position <= %(upper)s::bigint
+          AND position - (SELECT claimed FROM proof) > 0
+        ORDER BY position
+        LIMIT %(limit)s::int
+    ), seen AS (
+        SELECT count(*) AS entries, max(position) AS last FROM visible
+    ), unbroken AS (
+        SELECT CASE
+                   WHEN seen.entries = 0 THEN proof.claimed
+                   WHEN seen.entries = seen.last - proof.claimed THEN seen.last
+                   ELSE (
+                       SELECT coalesce(max(placed.position), (SELECT claimed FROM proof))
+                       FROM (SELECT position, row_number() OVER (ORDER BY position) AS place FROM visible) AS placed
+                       WHERE placed.position - placed.place = (SELECT claimed FROM proof)
+                   )
+               END AS last
+        FROM proof, seen
+    ), leap AS MATERIALIZED (
+        SELECT proof.claimed AS low, proof.is_free, proof.settled,
+               greatest(
+                   unbroken.last,
+                   least(
+                       proof.settled,
+                       CASE WHEN seen.entries = %(limit)s::int THEN seen.last ELSE %(upper)s::bigint END
+                   )
+               ) AS high
+        FROM proof, seen, unbroken
+    ), moved AS (
+        UPDATE pgbus_stream_cursors AS cursors
+        SET claimed = leap.high,
+            settled_head = greatest(cursors.settled_head, leap.settled),
+            pending_head = CASE
+                               WHEN leap.is_free AND leap.high = leap.low THEN %(head)s::bigint
+                               ELSE cursors.pending_head
+                           END,
+            pending_xid = CASE
+                              WHEN leap.is_free AND leap.high = leap.low THEN pg_current_xact_id()
+                              WHEN NOT leap.is_free THEN cursors.pending_xid
+                          END
+        FROM leap
+        WHERE cursors.group_id = %(group)s::bigint
+          AND (leap.high > leap.low OR (leap.is_free AND %(head)s::bigint > leap.high))
+    ), leased AS (
+        INSERT INTO pgbus_stream_leases (token, group_id, low, high, worker, until)
+        SELECT %(token)s::uuid, %(group)s::bigint, leap.low, leap.high, %(worker)s::uuid,
+               statement_timestamp() + %(lease)s::interval
+        FROM leap
+        WHERE EXISTS (SELECT FROM visible WHERE position <= leap.high)
+        RETURNING id
+    )
+    SELECT 0::bigint AS position, 0::bigint AS appended_at,
+           json_build_array(
+               (SELECT low FROM leap), (SELECT high FROM leap), (SELECT id FROM leased), (SELECT count(*) FROM freed),
+               coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0),
+               pg_snapshot_xmin(pg_current_snapshot())::text::bigint,
+               CASE WHEN EXISTS (SELECT FROM cursor) THEN pg_current_xact_id()::text::bigint END,
+               EXISTS (
+                   SELECT FROM pgbus_stream_routed AS routed
+                   WHERE routed.group_id = %(group)s::bigint AND routed.position > %(low)s::bigint
+               ) OR (SELECT version FROM cursor) <> (
+                   SELECT earlier.ctid FROM pgbus_stream_cursors AS earlier WHERE earlier.group_id = %(group)s::bigint
+               )
+           )::text AS payload
+    UNION ALL
+    SELECT visible.position, (extract(epoch FROM visible.appended_at) * 1000000)::bigint, visible.payload::text
+    FROM visible
+    CROSS JOIN leap
+    WHERE visible.position <= leap.high
+    """,
+    locks=("stream_cursors", "stream_leases"),
+)

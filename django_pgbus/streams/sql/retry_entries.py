@@ -1,0 +1,225 @@
+"""Statements that claim retry entries, store their outcomes, and manage dead letters."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.streams.log_statement import LogStatement
+
+# The first of its key only, and only if no open range below has its key. `earlier` is asked for in a way that only
+# the index of the keys serves: by another, all exceptions of the group would be read for each.
+CLAIM_EXCEPTIONS = Statement(
+    sql="""
+    WITH due AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.group_id = %(group)s::bigint
+          AND exception.position > %(after)s::bigint
+          AND (
+              (exception.status = 'ready' AND exception.due_at <= statement_timestamp())
+              OR (exception.status = 'running' AND exception.until < statement_timestamp())
+          )
+          AND (
+              exception.key IS NULL
+              OR NOT EXISTS (
+                     SELECT FROM pgbus_stream_exceptions AS earlier
+                     WHERE earlier.group_id = exception.group_id
+                       AND earlier.key BETWEEN exception.key AND exception.key
+                       AND earlier.position < exception.position
+                       AND earlier.status <> 'dead'
+                     ORDER BY earlier.key, earlier.position
+                     OFFSET 0
+                 )
+                 AND NOT EXISTS (
+                     SELECT FROM pgbus_stream_keys AS held
+                     JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
+                     WHERE held.group_id = exception.group_id
+                       AND held.key = exception.key
+                       AND lease.low < exception.position
+                 )
+          )
+        ORDER BY exception.position
+        LIMIT %(limit)s::int
+        FOR UPDATE OF exception SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'running',
+        token = %(token)s::uuid,
+        until = statement_timestamp() + %(lease)s::interval
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
+    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect
+    """,
+    locks=("stream_exceptions",),
+)
+# The same for keys that are named. CLAIM_EXCEPTIONS passes over every entry that waits behind the first of its key: by
+# that alone, a key's backlog would take time by the square of its length.
+CLAIM_NEXT_OF_KEYS = Statement(
+    sql="""
+    WITH due AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (ARRAY(
+                  SELECT first.id
+                  FROM unnest(%(keys)s::text[]) AS wanted (key)
+                  CROSS JOIN LATERAL (
+                      SELECT open.id
+                      FROM pgbus_stream_exceptions AS open
+                      WHERE open.group_id = %(group)s::bigint
+                        AND open.key BETWEEN wanted.key AND wanted.key
+                        AND open.status <> 'dead'
+                      ORDER BY open.key, open.position
+                      LIMIT 1
+                  ) AS first
+              ))
+          AND (
+              (exception.status = 'ready' AND exception.due_at <= statement_timestamp())
+              OR (exception.status = 'running' AND exception.until < statement_timestamp())
+          ) IS TRUE -- for no index to serve
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_keys AS held
+              JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
+              WHERE held.group_id = exception.group_id
+                AND held.key = exception.key
+                AND lease.low < exception.position
+              OFFSET 0
+          )
+        ORDER BY exception.id
+        FOR UPDATE OF exception SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'running',
+        token = %(token)s::uuid,
+        until = statement_timestamp() + %(lease)s::interval
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM due))
+    RETURNING exception.id, exception.position, exception.attempts, exception.key, exception.suspect
+    """,
+    locks=("stream_exceptions",),
+)
+READ_EXCEPTION = LogStatement(
+    sql="""
+    SELECT exception.position,
+           (extract(epoch FROM coalesce(exception.appended_at, entry.appended_at)) * 1000000)::bigint,
+           coalesce(exception.payload, entry.payload)::text
+    FROM pgbus_stream_exceptions AS exception
+    LEFT JOIN pgbus_stream_0 AS entry ON entry.position = %(position)s::bigint
+    WHERE exception.id = %(id)s::bigint
+    """
+)
+# After a commit that was not answered. A locked row is being ended by that commit: if it fails, the lease expires.
+RELEASE_EXCEPTIONS = Statement(
+    sql="""
+    WITH mine AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (%(ids)s::bigint[])
+          AND exception.token = %(token)s::uuid
+        ORDER BY exception.id
+        FOR NO KEY UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'ready',
+        token = NULL,
+        until = NULL
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM mine))
+    """,
+    locks=("stream_exceptions",),
+)
+EXCEPTION_BEGINS = Statement(
+    sql="""
+    UPDATE pgbus_stream_exceptions
+    SET attempts = attempts + 1
+    WHERE id = %(id)s::bigint
+      AND token = %(token)s::uuid
+    """,
+    locks=("stream_exceptions",),
+)
+EXCEPTION_DONE = Statement(
+    sql="""
+    DELETE FROM pgbus_stream_exceptions
+    WHERE id = %(id)s::bigint
+      AND token = %(token)s::uuid
+    """,
+    locks=("stream_exceptions",),
+)
+EXCEPTION_FAILED = Statement(
+    sql="""
+    UPDATE pgbus_stream_exceptions
+    SET status = 'ready',
+        token = NULL,
+        until = NULL,
+        due_at = statement_timestamp() + %(delay)s::float8 * interval '1 second',
+        exception = CASE WHEN %(uncounted)s::boolean THEN exception ELSE %(exception)s::text END,
+        traceback = CASE WHEN %(uncounted)s::boolean THEN traceback ELSE %(traceback)s::text END,
+        failed_at = CASE WHEN %(uncounted)s::boolean THEN failed_at ELSE statement_timestamp() END
+    WHERE id = %(id)s::bigint
+      AND token = %(token)s::uuid
+    """,
+    locks=("stream_exceptions",),
+)
+# It keeps nothing of the log any more, so it carries a copy of its entry.
+EXCEPTION_DIED = Statement(
+    sql="""
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'dead',
+        token = NULL,
+        until = NULL,
+        exception = %(exception)s::text,
+        traceback = %(traceback)s::text,
+        failed_at = statement_timestamp(),
+        payload = coalesce(exception.payload, %(payload)s::json),
+        appended_at = coalesce(exception.appended_at, to_timestamp(%(appended_at)s::bigint / 1000000.0))
+    WHERE exception.id = %(id)s::bigint
+      AND exception.token = %(token)s::uuid
+    """,
+    locks=("stream_exceptions",),
+)
+REDRIVE = Statement(
+    sql="""
+    WITH dead AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (%(ids)s::bigint[])
+          AND exception.status = 'dead'
+        ORDER BY exception.id
+        FOR UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_stream_exceptions AS exception
+    SET status = 'ready',
+        attempts = 0,
+        due_at = statement_timestamp(),
+        redriven_behind = NULL
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM dead))
+    RETURNING exception.group_id
+    """,
+    locks=("stream_exceptions",),
+)
+# One that runs is left to its run.
+DISCARD = Statement(
+    sql="""
+    WITH chosen AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.id = ANY (%(ids)s::bigint[])
+          AND exception.status <> 'running'
+        ORDER BY exception.id
+        FOR UPDATE SKIP LOCKED
+    )
+    DELETE FROM pgbus_stream_exceptions AS exception
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM chosen))
+    RETURNING exception.group_id
+    """,
+    locks=("stream_exceptions",),
+)
+PURGE_DEAD = Statement(
+    sql="""
+    WITH old AS MATERIALIZED (
+        SELECT exception.id
+        FROM pgbus_stream_exceptions AS exception
+        WHERE exception.status = 'dead'
+          AND exception.failed_at < statement_timestamp() - %(age)s::interval
+        ORDER BY exception.id
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    )
+    DELETE FROM pgbus_stream_exceptions AS exception
+    WHERE exception.id = ANY (ARRAY(SELECT id FROM old))
+    """,
+    locks=("stream_exceptions",),
+)
