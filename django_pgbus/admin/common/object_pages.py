@@ -13,7 +13,7 @@ from django.urls import URLPattern, path
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
-from django_pgbus.admin.locks.actions import KeyDecision, Log
+from django_pgbus.admin.common.object_actions import KeyDecision, Log
 
 
 class KeyDecidingAdmin(PgbusAdmin):

@@ -7,28 +7,26 @@ a path. What the person was shown travels in hidden fields; what came since is l
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import partial
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
 from django.contrib import messages
-from django.contrib.admin.models import CHANGE, LogEntry
 from django.db import transaction
-from django.db.models import Model
 from django.http import QueryDict
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import concurrency
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.object_actions import KeyDecision as KeyDecision
+from django_pgbus.admin.common.object_actions import Log as Log
+from django_pgbus.admin.common.object_actions import Told as Told
 from django_pgbus.admin.common.params import parsed_moment
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.conf import database
-from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.observability import key_names
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import StoredKey, why_unusable
@@ -39,62 +37,6 @@ from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
-
-Told = tuple[str, int]  # a message, and its level
-
-
-@dataclass(frozen=True, slots=True)
-class Log:
-    """Writes the admin's log for a person."""
-
-    user: Any
-
-    @property
-    def by(self) -> str:
-        """Return what the person is called."""
-        return str(self.user.get_username())
-
-    def __call__(self, about: Model, text: str) -> None:
-        """Write one line about one thing."""
-        LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
-
-
-class KeyDecision(ABC):
-    """
-    One thing that may be done to a key.
-
-    `find` returns what is shown and decided about, None if it is gone; `ask` what the confirmation says; `confirmed`
-    whether a form comes from that confirmation; `carry_out` does it, logs it and yields what to tell.
-    """
-
-    name: ClassVar[str]
-    permissions: ClassVar[tuple[str, ...]]
-    label: ClassVar[Text]
-    gone: ClassVar[Text]  # what is told where `find` finds nothing
-
-    @abstractmethod
-    def find(self, query: QueryDict) -> Any:
-        """Return what is decided about, None if it is gone."""
-
-    @abstractmethod
-    def ask(self, found: Any) -> dict[str, Any]:
-        """Return what the confirmation says."""
-
-    @abstractmethod
-    def carry_out(self, found: Any, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Do it, log it, and yield what to tell."""
-
-    def confirmed(self, form: QueryDict) -> bool:
-        """Return whether a form comes from the confirmation."""
-        return form.get("post") == "yes"
-
-    def key(self, found: Any) -> str:
-        """Return the key that the confirmation shows."""
-        return str(found.name or found.key)
-
-    def template(self, found: Any) -> str:
-        """Return the page that asks."""
-        return "confirm.html"
 
 
 class Release(KeyDecision):
