@@ -51,8 +51,8 @@ PAUSE: Final = Switch(
     label=_("Pause"),
     question=_("Pause queue %(queue)s?"),
     warning=_(
-        "Within a second no worker takes anything from it. What runs finishes; what comes waits until somebody "
-        "resumes the queue."
+        "Workers will stop claiming jobs from this queue within a second. Running jobs will finish. All other"
+        " jobs will wait until the queue is resumed."
     ),
     button=_("Pause queue"),
     done=_("Queue %(queue)s is paused."),
@@ -62,9 +62,9 @@ RESUME: Final = Switch(
     name="resume",
     label=_("Resume"),
     question=_("Resume queue %(queue)s?"),
-    warning=_("Workers go on with what waits in it at once."),
+    warning=_("Workers will start claiming jobs from this queue again immediately."),
     button=_("Resume queue"),
-    done=_("Queue %(queue)s is resumed."),
+    done=_("Queue %(queue)s was resumed."),
     log=_("Resumed."),
 )
 
@@ -218,11 +218,15 @@ def _switch_for(queue: QueueStats) -> Switch:
 def state_of(queue: QueueStats, serving: int) -> dict[str, Any]:
     """Return the state of a queue in words, and the kind that colours them."""
     if queue.paused:
-        by = queue.paused_by or gettext("somebody")
+        by = queue.paused_by or gettext("an unknown user")
         since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.moment(queue.paused_at)}
         return {"kind": "waiting", "state": gettext("paused"), "detail": since}
     if not serving and (queue.ready or queue.running or queue.delayed):
-        return {"kind": "lost", "state": gettext("no worker"), "detail": gettext("what waits here stays")}
+        return {
+            "kind": "lost",
+            "state": gettext("no worker"),
+            "detail": gettext("its jobs will wait until a worker serves this queue"),
+        }
     if not serving:
         return {"kind": "quiet", "state": gettext("empty, no worker"), "detail": ""}
     if queue.ready or queue.running:

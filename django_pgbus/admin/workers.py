@@ -17,12 +17,12 @@ from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
 WORDS: Final[dict[Health, tuple[str, Text, Text]]] = {
-    Health.BEATING: ("ready", _("beating"), ""),
-    Health.DRAINING: ("waiting", _("stopping"), _("finishes what runs and takes nothing new")),
-    Health.DEAF: ("waiting", _("deaf"), _("hears no notifications, finds jobs only by polling")),
-    Health.SILENT: ("lost", _("silent"), _("since %(time)s; what it held runs again elsewhere")),
+    Health.BEATING: ("ready", _("healthy"), ""),
+    Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and claiming no new ones")),
+    Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
+    Health.SILENT: ("lost", _("unresponsive"), _("since %(time)s; other workers will rerun its jobs")),
 }
-NOWHERE: Final[Text] = _("since %(time)s; what it held runs again as soon as a worker runs")
+NOWHERE: Final[Text] = _("since %(time)s; its jobs will be rerun once a worker is available")
 
 
 class WorkerAdmin(PgbusAdmin):

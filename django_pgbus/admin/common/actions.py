@@ -271,7 +271,7 @@ class DecidingAdmin(PgbusAdmin):
                 self.message_user(request, done.tell(number), done.level)
         if not any(number for _, number in told.values()):
             self.message_user(
-                request, gettext("Nothing was changed: the jobs are not here any more."), messages.WARNING
+                request, gettext("Nothing was changed. The selected jobs are no longer in this list."), messages.WARNING
             )
 
     def _transaction(

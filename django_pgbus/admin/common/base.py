@@ -48,7 +48,7 @@ def within_bounds(view: View[Self, P]) -> View[Self, P]:
             with bounded():
                 return view(self, request, *args, **kwargs)
         except TookTooLongError:
-            return self.page(request, "too_long.html", {"title": _("This took too long")}, status=503)
+            return self.page(request, "too_long.html", {"title": _("This page took too long to load")}, status=503)
 
     return cast("View[Self, P]", answered)
 

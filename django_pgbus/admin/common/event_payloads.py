@@ -28,7 +28,7 @@ TRACES: Final = frozenset({CORRELATION, CAUSE})
 
 SKIPPED: Final[dict[str, Text]] = {
     "completed": _("Another delivery of this event had already been handled."),
-    "cached": _("Another delivery of this event had already been handled, as this worker knew."),
+    "cached": _("Another delivery of this event had already been handled, according to the worker's cache."),
     "owned": _("Another copy of this event was being handled."),
 }
 

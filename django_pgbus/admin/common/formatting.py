@@ -111,6 +111,6 @@ def between(start: datetime | None, end: datetime | None) -> str:
 def showable(text: str, most: int | None = None) -> str:
     """Return a text that can be sent as UTF-8, cut after `most` characters, saying so."""
     if most is not None and len(text) > most:
-        left_out = gettext("… cut here; %(number)s characters in all") % {"number": number(len(text))}
+        left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}
         text = f"{text[:most]}\n{left_out}"
     return text.encode("utf-8", "backslashreplace").decode("utf-8")

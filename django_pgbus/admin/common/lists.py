@@ -20,7 +20,7 @@ from django_pgbus.admin.common.params import UNREADABLE
 from django_pgbus.queues import stats
 
 MOST_CHOICES: Final = 100
-NEWEST: Final = _("Searched are the newest %(number)s. Older ones are found by their ID.")
+NEWEST: Final = _("Only the newest %(number)s were searched. Search by ID to find older ones.")
 NEW_FRAME: Final = django.VERSION >= (6, 1)  # breadcrumbs and pages are lists; styles for anything else are gone
 
 

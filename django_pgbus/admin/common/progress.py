@@ -81,7 +81,7 @@ class Progress:
         """Return how many were left as they were, nothing if none was."""
         if not self.left:
             return ""
-        text = ngettext("%(number)s was left as it was.", "%(number)s were left as they were.", self.left)
+        text = ngettext("%(number)s was left unchanged.", "%(number)s were left unchanged.", self.left)
         return text % {"number": formatting.number(self.left)}
 
 

@@ -28,8 +28,8 @@ def _run_now(ids: Sequence[int], seen: datetime | None) -> list[Done]:
 
 def _in_line(number: int) -> str:
     text = ngettext(
-        "%(number)s job stands in the line now.",
-        "%(number)s jobs stand in the line now.",
+        "%(number)s job is now ready to run.",
+        "%(number)s jobs are now ready to run.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -37,8 +37,8 @@ def _in_line(number: int) -> str:
 
 def _asks(number: int) -> str:
     text = ngettext(
-        "%(number)s job does not wait for its time any more, and is let in when there is room.",
-        "%(number)s jobs do not wait for their time any more, and are let in when there is room.",
+        "%(number)s job is now due. It will run when its slot or key is free.",
+        "%(number)s jobs are now due. Each will run when its slot or key is free.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -46,8 +46,8 @@ def _asks(number: int) -> str:
 
 def _had_no_time(number: int) -> str:
     text = ngettext(
-        "%(number)s job was not waiting for its time and was not touched.",
-        "%(number)s jobs were not waiting for their time and were not touched.",
+        "%(number)s job was not scheduled for later and was left unchanged.",
+        "%(number)s jobs were not scheduled for later and were left unchanged.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -65,9 +65,9 @@ RUN_NOW: Final = Decision(
         ngettext("Run %(number)s job now", "Run %(number)s jobs now", n) % {"number": formatting.number(n)}
     ),
     warning=_(
-        "The job does not wait for its time any more: it goes to the end of the line of its queue, as if it were due. Its "
-        "attempts and its history stay as they are, and limits hold: one that finds no slot waits for one. In a paused "
-        "queue it waits until the queue is resumed."
+        "The job will become due now and join the end of its queue. Its attempt count and history are kept. "
+        "Concurrency limits still apply, so the job may have to wait for a free slot. If its queue is paused,"
+        " it will wait until the queue is resumed."
     ),
     carry_out=_run_now,
     fits=lambda row: getattr(row, "due_at", None) is not None,
@@ -86,8 +86,8 @@ def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[Done]:
 
 def _handed_back(number: int) -> str:
     text = ngettext(
-        "%(number)s job was taken from its worker and stands in the line again.",
-        "%(number)s jobs were taken from their workers and stand in the line again.",
+        "%(number)s job was taken from its worker and requeued.",
+        "%(number)s jobs were taken from their workers and requeued.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -95,8 +95,8 @@ def _handed_back(number: int) -> str:
 
 def _did_not_run(number: int) -> str:
     text = ngettext(
-        "%(number)s job was not touched: it was not running, had been claimed anew, or is being discarded.",
-        "%(number)s jobs were not touched: they were not running, had been claimed anew, or are being discarded.",
+        "%(number)s job was left unchanged: it was not running, had been claimed again, or is being discarded.",
+        "%(number)s jobs were left unchanged: they were not running, had been claimed again, or are being discarded.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -119,10 +119,10 @@ HAND_BACK: Final = Decision(
         ngettext("Hand back %(number)s job", "Hand back %(number)s jobs", n) % {"number": formatting.number(n)}
     ),
     warning=_(
-        "The job is taken from its worker and goes back into the line; no attempt is counted. The run that is under way "
-        "can store nothing any more, but it is not stopped at once: it may go on beside the new run until its worker hears "
-        "of it with its next beat, and longer where it cannot be interrupted. What it does outside of the database is done "
-        "twice then. If it ends before it is taken away, it has ended and nothing is changed."
+        "The job will be taken from its worker and requeued without counting an attempt. The result of the "
+        "current run will be ignored, but that run will not stop immediately. It may overlap with the new run"
+        " until the worker's next heartbeat, or longer if it cannot be interrupted, so effects outside the "
+        "database may happen twice. If the job finishes before you confirm, nothing will be changed."
     ),
     carry_out=_hand_back,
     destroys=True,
@@ -148,8 +148,8 @@ def _discarded(number: int) -> str:
 
 def _marked(number: int) -> str:
     text = ngettext(
-        "%(number)s job is running: its worker is told with its next beat.",
-        "%(number)s jobs are running: their workers are told with their next beat.",
+        "%(number)s job is running. Its worker will be asked to stop it at the next heartbeat.",
+        "%(number)s jobs are running. Their workers will be asked to stop them at the next heartbeat.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -157,8 +157,8 @@ def _marked(number: int) -> str:
 
 def _left(number: int) -> str:
     text = ngettext(
-        "%(number)s job had left before and was not touched.",
-        "%(number)s jobs had left before and were not touched.",
+        "%(number)s job had already ended and was left unchanged.",
+        "%(number)s jobs had already ended and were left unchanged.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -176,8 +176,8 @@ DISCARD: Final = Decision(
         ngettext("Discard %(number)s job", "Discard %(number)s jobs", n) % {"number": formatting.number(n)}
     ),
     warning=_(
-        "A discarded job never runs again; it is kept among the finished ones. One that is running is told to stop; "
-        "if it succeeds before it hears of it, it counts as succeeded. A batch counts a discarded member as failed."
+        "A discarded job never runs again and is moved to the finished jobs. A running job is asked to stop; "
+        "if it succeeds first, it counts as succeeded. A batch counts a discarded member as failed."
     ),
     carry_out=_discard,
     destroys=True,

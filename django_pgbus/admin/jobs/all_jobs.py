@@ -56,7 +56,7 @@ MODELS: Final[dict[str, type[Model]]] = {
     stats.DONE: Archived,
 }
 NAMES: Final[dict[str, Text]] = {
-    stats.LINE: _("the line"),
+    stats.LINE: _("ready and running jobs"),
     stats.DELAYED: _("delayed jobs"),
     stats.PARKED: _("parked jobs"),
     stats.DEAD: _("dead letters"),
@@ -164,7 +164,7 @@ class AllJobsAdmin(WorkAdmin):
         if (event := parsed_event(search)) is not None:
             copies = event_stats.copies(event, PER_PAGE)
             url = self.link(request, Subscription, q=event)
-            leads: Note = {"text": _("This is the ID of an event: see what became of it."), "url": url}
+            leads: Note = {"text": _("This is an event ID. View the status of the event."), "url": url}
             return Found(ids=[copy.id for copy in copies], notes=[leads] if url else [])
         key = self._at_key(request, search) if below == stats.NEWEST_OF_ALL else NOBODY
         look, notes = _gathered(lambda some: stats.named(search, some, PER_PAGE + 1, REACH, below), places)
@@ -207,7 +207,9 @@ class AllJobsAdmin(WorkAdmin):
             yield {"text": gettext("Batch %(id)s holds this uniqueness key.") % {"id": batch}, "url": url}
         if key.parked:
             told = {"number": _up_to(number := len(key.parked))}
-            text = ngettext("%(number)s job is parked for it.", "%(number)s jobs are parked for it.", number)
+            text = ngettext(
+                "%(number)s job is parked for this key.", "%(number)s jobs are parked for this key.", number
+            )
             yield {"text": text % told, "url": locks}
 
     def _rows(self, request: HttpRequest, found: Found) -> Iterator[dict[str, Any]]:
@@ -263,8 +265,8 @@ class AllJobsAdmin(WorkAdmin):
         ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:LIMIT] if (pk := parsed_id(text))]
         jobs = stats.jobs(ids, [place for place in deciders if self.link(request, MODELS[place])]) if ids else []
         if not jobs:
-            text = gettext("Nothing was changed: none of the chosen jobs is here.")
-            self.message_user(request, text if ids else gettext("No job was chosen."), messages.WARNING)
+            text = gettext("Nothing was changed. The selected jobs have finished or no longer exist.")
+            self.message_user(request, text if ids else gettext("No jobs were selected."), messages.WARNING)
             return HttpResponseRedirect(request.get_full_path())
         fitting = list(_fitting(jobs, deciders))
         unfit = len(jobs) - sum(len(one.jobs) for one in fitting)
@@ -320,8 +322,10 @@ def _fitting(jobs: Sequence[Job], deciders: dict[str, tuple[DecidingAdmin, Decis
 
 def _unfit(number: int) -> str:
     text = ngettext(
-        "%(number)s of the chosen jobs is in no state for this, or you may not decide so: it is left as it is.",
-        "%(number)s of the chosen jobs are in no state for this, or you may not decide so: they are left as they are.",
+        "%(number)s of the selected jobs is left unchanged: this action does not apply to its state, or you "
+        "do not have permission.",
+        "%(number)s of the selected jobs are left unchanged: this action does not apply to their state, or "
+        "you do not have permission.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -329,8 +333,8 @@ def _unfit(number: int) -> str:
 
 def _gone(number: int) -> str:
     text = ngettext(
-        "%(number)s of the chosen jobs had left before and was not touched.",
-        "%(number)s of the chosen jobs had left before and were not touched.",
+        "%(number)s of the selected jobs had already ended and was left unchanged.",
+        "%(number)s of the selected jobs had already ended and were left unchanged.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -366,7 +370,7 @@ def _gathered(read: Callable[[Sequence[str]], Look], places: Sequence[str]) -> t
                 with bounded(EACH):
                     looks.append(read([place]))
             except TookTooLongError:
-                text = gettext("This took too long, and is not shown: %(place)s.") % {"place": NAMES[place]}
+                text = gettext("Not shown because the query took too long: %(place)s.") % {"place": NAMES[place]}
                 notes.append({"text": text, "url": ""})
         ids = {id for look in looks for id in look.ids}
         unseen = max((look.unseen for look in looks if look.unseen is not None), default=None)

@@ -45,7 +45,7 @@ TABLES: Final[dict[str, type[Model]]] = {
     "dead": DeadLetter,
 }
 PLACES: Final[dict[type[Model], Text]] = {
-    Message: _("Job %(id)s is in the line."),
+    Message: _("Job %(id)s is ready or running."),
     Delayed: _("Job %(id)s is delayed."),
     BlockedExecution: _("Job %(id)s is parked."),
     Archived: _("Job %(id)s is finished."),
@@ -72,7 +72,7 @@ class WorkAdmin(EventCopiesAdmin):
     heavy: ClassVar[tuple[str, ...]] = ("payload", "errors", "constraints")
     may_hold: ClassVar[bool] = True  # a slot or a key: what is done with holds nothing
     search_fields = ("id",)  # shows the field; get_search_results does the search
-    search_help_text = _("An ID, that of an event too, or part of a path or topic")
+    search_help_text = _("A job ID, an event ID, or part of a task path or topic")
     sortable_by: ClassVar[tuple[str, ...]] = ("job",)
     list_display_links = ("job",)
 
@@ -216,7 +216,7 @@ class WorkAdmin(EventCopiesAdmin):
         """Return the uniqueness key it carries, and from when to when it is held."""
         return payloads.unique_by(obj.constraints)
 
-    @admin.display(description=_("limited key"))
+    @admin.display(description=_("concurrency key"))
     def limited_to(self, obj: Any) -> SafeString | str:
         """Return the limit it carries, as declared when it was enqueued."""
         return payloads.limited_to(obj.constraints)
@@ -247,7 +247,7 @@ class WorkAdmin(EventCopiesAdmin):
         start = Left("description", MOST_OF_A_DESCRIPTION + 1)
         found = list(Batch.objects.using(database()).filter(pk=id).values_list(start, flat=True))
         if not found:
-            return format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished, and not kept any longer"))
+            return format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
         described = formatting.shortened(found[0], MOST_OF_A_DESCRIPTION)
         return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described)
 

@@ -13,7 +13,7 @@ from django.db.models.functions import Right
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
@@ -62,25 +62,27 @@ def _stay(refused: Mapping[int, Entered]) -> Iterator[Done]:
 def _why(id: int, refused: Entered) -> str:
     match refused:
         case HeldElsewhere(key=key, holder=None):
-            text = gettext("Dead letter %(id)s stays: other jobs held its key %(key)s.")
+            text = gettext("Dead letter %(id)s was not redriven: other jobs held its key %(key)s.")
             return text % {"id": id, "key": formatting.showable(key[:MOST_OF_A_KEY])}
         case HeldElsewhere(key=key, holder=holder):
-            text = gettext("Dead letter %(id)s stays: %(holder)s holds its key %(key)s.")
+            text = gettext("Dead letter %(id)s was not redriven: %(holder)s holds its key %(key)s.")
             return text % {"id": id, "holder": holder, "key": formatting.showable(key[:MOST_OF_A_KEY])}
         case LimitReached(key=key, to=to):
             text = ngettext(
-                "Dead letter %(id)s stays: %(to)s job of its key %(key)s is allowed at once, and is running or waiting.",
-                "Dead letter %(id)s stays: %(to)s jobs of its key %(key)s are allowed at once, and are running or waiting.",
+                "Dead letter %(id)s was not redriven: its key %(key)s has reached the limit of %(to)s running or "
+                "waiting job.",
+                "Dead letter %(id)s was not redriven: its key %(key)s has reached the limit of %(to)s running or "
+                "waiting jobs.",
                 to,
             )
             return text % {"id": id, "to": formatting.number(to), "key": formatting.showable(key[:MOST_OF_A_KEY])}
-    return gettext("Dead letter %(id)s stays.") % {"id": id}
+    return gettext("Dead letter %(id)s was not redriven.") % {"id": id}
 
 
 def _more_stay(number: int) -> str:
     text = ngettext(
-        "%(number)s more dead letter stays for such a reason.",
-        "%(number)s more dead letters stay for such reasons.",
+        "%(number)s more dead letter was not redriven because of a held key or a concurrency limit.",
+        "%(number)s more dead letters were not redriven because of a held key or a concurrency limit.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -102,10 +104,10 @@ def _redriven(number: int) -> str:
 
 def _counted_before(number: int) -> str:
     text = ngettext(
-        "%(number)s redriven job was a member of a batch that has counted it as failed: it does not count again, and no "
-        "finished batch is opened again.",
-        "%(number)s redriven jobs were members of a batch that has counted them as failed: they do not count again, and "
-        "no finished batch is opened again.",
+        "%(number)s redriven job was already counted as failed by a batch. It will not be counted again, and "
+        "a finished batch will not be reopened.",
+        "%(number)s redriven jobs were already counted as failed by a batch. They will not be counted again, "
+        "and a finished batch will not be reopened.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -118,8 +120,8 @@ def _discarded(number: int) -> str:
 
 def _left(number: int) -> str:
     text = ngettext(
-        "%(number)s dead letter had left before and was not touched.",
-        "%(number)s dead letters had left before and were not touched.",
+        "%(number)s dead letter had already been redriven or removed.",
+        "%(number)s dead letters had already been redriven or removed.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -139,10 +141,11 @@ REDRIVE: Final = Decision(
         % {"number": formatting.number(n)}
     ),
     warning=_(
-        "A redriven job goes back into the line of its queue under the same ID, and its attempts start again. What the "
-        "earlier ones did outside of the database is not undone. One whose key is held by another job, or which finds "
-        "no slot and must not wait for one, stays here; any other that finds no slot is parked. A member of a batch that "
-        "has counted it as failed does not count again, and no finished batch is opened again."
+        "A redriven job is requeued with the same ID, and its attempt count is reset. Effects of earlier "
+        "attempts outside the database are not undone. A job remains a dead letter if another job holds its "
+        "uniqueness key, or if its concurrency limit is reached and does not allow waiting. Otherwise a job "
+        "without a free slot is parked. A batch that has already counted the job as failed does not count it "
+        "again and is not reopened."
     ),
     carry_out=_redrive,
 )
@@ -160,7 +163,9 @@ DISCARD: Final = Decision(
         ngettext("Discard %(number)s dead letter", "Discard %(number)s dead letters", n)
         % {"number": formatting.number(n)}
     ),
-    warning=_("A discarded job never runs again. It is kept among the finished jobs for as long as they are kept."),
+    warning=_(
+        "A discarded job never runs again. It is moved to the finished jobs and kept for their retention period."
+    ),
     carry_out=_discard,
     destroys=True,
 )
@@ -180,8 +185,11 @@ class DeadLetterAdmin(WorkAdmin):
     sortable_by = ("job", "died")
     fieldsets = (
         (_("Task"), {"fields": ("task_path", "arguments")}),
-        (_("End"), {"fields": ("died", "reason_text", "attempts", "delivery")}),
-        (_("Run"), {"fields": ("queue", "priority", "worker_name", "started", "enqueued")}),
+        (_("Failure"), {"fields": ("died", "reason_text", "attempts", "delivery")}),
+        (
+            pgettext_lazy("noun: the execution of a job", "Run"),
+            {"fields": ("queue", "priority", "worker_name", "started", "enqueued")},
+        ),
     )
 
     def has_redrive_permission(self, request: HttpRequest) -> bool:
@@ -230,7 +238,7 @@ class DeadLetterAdmin(WorkAdmin):
 
 def _reason(letter: DeadLetter) -> str:
     said = {"reason": letter.get_reason_display()}
-    return gettext("It will not run again by itself: %(reason)s.") % said
+    return gettext("This job will not be retried automatically: %(reason)s.") % said
 
 
 def last_errors(ids: Sequence[int]) -> dict[int, str]:

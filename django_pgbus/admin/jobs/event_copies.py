@@ -158,10 +158,10 @@ class EventCopiesAdmin(DecidingAdmin):
             return shown
         return format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
 
-    @admin.display(description=_("counts once"))
+    @admin.display(description=_("idempotent"))
     def counts_once(self, obj: Any) -> str:
         """Return what it means that it claims its event."""
-        return gettext("yes: at most one run of this handler counts for this event")
+        return gettext("yes: at most one run of this handler is recorded as handling this event")
 
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:

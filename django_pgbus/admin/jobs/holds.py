@@ -64,11 +64,11 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
 def _until(slot: Any, now: datetime) -> str:
     """Return how long a slot is kept, or since when whoever holds it is silent."""
     if slot.leased_until is None:
-        return gettext("kept while it does not run")
+        return gettext("reserved until the job runs")
     if slot.job_leased_until is not None and slot.job_leased_until < now:
         told = {"time": formatting.clock(slot.job_leased_until), "until": formatting.clock(slot.leased_until)}
-        return gettext("silent since %(time)s, kept until %(until)s") % told
-    return gettext("beats until %(time)s") % {"time": formatting.clock(slot.leased_until)}
+        return gettext("unresponsive since %(time)s, held until %(until)s") % told
+    return gettext("leased until %(time)s") % {"time": formatting.clock(slot.leased_until)}
 
 
 def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:

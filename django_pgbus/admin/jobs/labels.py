@@ -49,9 +49,13 @@ def why(job: Job, stands: Standing, code: Any) -> str:
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
     if job.place == stats.PARKED and stands.kind is Kind.WAITING and job.due_at is None:
-        return gettext("Parked behind the key") if job.waits_for == "key" else gettext("Parked for a slot of the key")
+        return (
+            gettext("Waiting for the uniqueness key")
+            if job.waits_for == "key"
+            else gettext("Parked for a slot of the key")
+        )
     if stands.reason is job_status.NO_CODE:  # in full on its own page: a list may have fifty of them
-        return gettext("There is no code at its path: renamed, removed, or not deployed here yet.")
+        return gettext("Its code cannot be imported. It may have been renamed or removed, or is not deployed here yet.")
     return str(stands.reason)
 
 

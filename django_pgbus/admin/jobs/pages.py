@@ -9,7 +9,7 @@ from django.contrib import admin
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
@@ -24,7 +24,7 @@ from django_pgbus.diagnostics.job_status import Kind, Standing
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
 
-SOONEST: Final = _("Searched are those that are due first in each queue.")
+SOONEST: Final = _("Only the jobs that are due first in each queue were searched.")
 WORK: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
 
 
@@ -38,8 +38,11 @@ class MessageAdmin(AllJobsAdmin):
     ordering = ("-id",)
     fieldsets = (
         WORK,
-        (_("In the line"), {"fields": ("queue", "priority", "in_line_since", "place", "enqueued")}),
-        (_("Run"), {"fields": ("attempts", "delivery", "worker_now", "claimed", "lease", "suspicion")}),
+        (_("Queue"), {"fields": ("queue", "priority", "in_line_since", "place", "enqueued")}),
+        (
+            pgettext_lazy("noun: the execution of a job", "Run"),
+            {"fields": ("attempts", "delivery", "worker_now", "claimed", "lease", "suspicion")},
+        ),
     )
 
     def has_hand_back_permission(self, request: HttpRequest) -> bool:
@@ -62,7 +65,7 @@ class MessageAdmin(AllJobsAdmin):
             job.ahead = stats.ahead(job.queue, job.priority, job.suspect, job.position) if waits else None
         return job
 
-    @admin.display(description=_("for"))
+    @admin.display(description=_("time in state"))
     def so_long(self, obj: Any) -> str:
         """Return for how long it has stood so: with its worker, or in the line."""
         since = obj.claimed_at if obj.leased_until and obj.claimed_at else obj.ready_at
@@ -71,21 +74,23 @@ class MessageAdmin(AllJobsAdmin):
     @admin.display(description=_("suspect"))
     def suspicion(self, obj: Any) -> str:
         """Return whether it was there when a process ended."""
-        return gettext("yes: it runs alone, a process that ran it ended") if obj.suspect else gettext("no")
+        return (
+            gettext("yes: a process exited while running this job, so it runs in isolation")
+            if obj.suspect
+            else gettext("no")
+        )
 
-    @admin.display(description=_("place"))
+    @admin.display(description=_("position in queue"))
     def place(self, obj: Any) -> str:
         """Return how many go before it."""
         if obj.ahead is None:
-            return gettext("with a worker")
+            return gettext("claimed by a worker")
         if not obj.ahead:
-            return gettext("the next of its queue")
-        text = ngettext(
-            "%(number)s job of its queue goes first", "%(number)s jobs of its queue go first", obj.ahead.number
-        )
+            return gettext("next in its queue")
+        text = ngettext("%(number)s job is ahead of it", "%(number)s jobs are ahead of it", obj.ahead.number)
         return text % {"number": formatting.count(obj.ahead)}
 
-    @admin.display(description=_("in line since"))
+    @admin.display(description=_("ready since"))
     def in_line_since(self, obj: Any) -> str:
         """Return since when it stands in the line."""
         return _since(obj.ready_at, obj)
@@ -123,7 +128,7 @@ class DelayedAdmin(WorkAdmin):
     fieldsets = (
         WORK,
         (_("Delay"), {"fields": ("due", "queue", "priority", "enqueued")}),
-        (_("Run"), {"fields": ("attempts", "delivery")}),
+        (pgettext_lazy("noun: the execution of a job", "Run"), {"fields": ("attempts", "delivery")}),
     )
 
     def has_run_now_permission(self, request: HttpRequest) -> bool:
@@ -162,7 +167,10 @@ class ArchivedAdmin(WorkAdmin):
     fieldsets = (
         WORK,
         (_("Outcome"), {"fields": ("result_text", "note_text", "finished", "ran_for")}),
-        (_("Run"), {"fields": ("queue", "priority", "attempts", "delivery", "worker_name", "started", "enqueued")}),
+        (
+            pgettext_lazy("noun: the execution of a job", "Run"),
+            {"fields": ("queue", "priority", "attempts", "delivery", "worker_name", "started", "enqueued")},
+        ),
     )
 
     def standing(self, row: Any) -> Standing:

@@ -10,7 +10,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import capfirst
-from django.utils.translation import gettext
+from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
@@ -69,7 +69,10 @@ class ParkedAdmin(WorkAdmin):
     fieldsets = (
         WORK,
         (_("Parked"), {"fields": ("what", "key_text", "limited_by", "since", "due", "enqueued")}),
-        (_("Run"), {"fields": ("queue", "priority", "attempts", "delivery")}),
+        (
+            pgettext_lazy("noun: the execution of a job", "Run"),
+            {"fields": ("queue", "priority", "attempts", "delivery")},
+        ),
     )
 
     def has_run_now_permission(self, request: HttpRequest) -> bool:

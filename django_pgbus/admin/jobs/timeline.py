@@ -77,20 +77,20 @@ def _present(job: Any) -> Iterator[Step]:
         yield from _finished(job)
     elif isinstance(job, DeadLetter):
         yield from _run(job)
-        yield Step(at=job.died_at, text=_("Gave up"), detail=str(job.get_reason_display()), kind="lost")
+        yield Step(at=job.died_at, text=_("Became a dead letter"), detail=str(job.get_reason_display()), kind="lost")
 
 
 def _in_line(job: Any) -> Iterator[Step]:
-    of_queue = gettext("of queue %(queue)s") % {"queue": formatting.showable(job.queue)}
-    yield Step(at=job.ready_at, text=_("In the line"), detail=of_queue, kind="ready")
+    of_queue = gettext("in queue %(queue)s") % {"queue": formatting.showable(job.queue)}
+    yield Step(at=job.ready_at, text=_("Ready"), detail=of_queue, kind="ready")
     if job.leased_until is None:
         return
     if job.claimed_at is not None:
         yield Step(at=job.claimed_at, text=_("Claimed"), detail=_on(job), kind="running")
     if job.leased_until < job.situation.pauses.now:
-        yield Step(at=job.leased_until, text=_("Its lease ended: its worker fell silent"), kind="lost")
+        yield Step(at=job.leased_until, text=_("Lease expired: the worker stopped responding"), kind="lost")
     else:
-        yield Step(at=job.leased_until, text=_("Its lease ends, unless it is renewed"), kind="running")
+        yield Step(at=job.leased_until, text=_("Lease expires unless renewed"), kind="running")
 
 
 def _delayed(job: Any) -> Iterator[Step]:
@@ -104,9 +104,16 @@ def _delayed(job: Any) -> Iterator[Step]:
 
 def _parked(job: Any) -> Iterator[Step]:
     key = formatting.shortened(payloads.chosen_key(job.key, job.constraints), job_labels.MOST_OF_A_KEY)
-    yield Step(at=job.parked_at, text=_("Parked"), detail=gettext("behind key %(key)s") % {"key": key}, kind="waiting")
+    yield Step(
+        at=job.parked_at, text=_("Parked"), detail=gettext("waiting for key %(key)s") % {"key": key}, kind="waiting"
+    )
     if job.due_at is not None:
-        yield Step(at=job.due_at, text=_("Due"), detail=gettext("it asks for what it needs then"), kind="waiting")
+        yield Step(
+            at=job.due_at,
+            text=_("Due"),
+            detail=gettext("the job then tries to acquire its slot or key"),
+            kind="waiting",
+        )
 
 
 def _finished(job: Any) -> Iterator[Step]:
@@ -119,7 +126,7 @@ def _finished(job: Any) -> Iterator[Step]:
 
 def _run(job: Any) -> Iterator[Step]:
     if job.started_at is not None:
-        yield Step(at=job.started_at, text=_("Its last run began"), detail=_on(job), kind="running")
+        yield Step(at=job.started_at, text=_("Last run started"), detail=_on(job), kind="running")
 
 
 def _on(job: Any) -> str:

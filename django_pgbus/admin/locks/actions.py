@@ -61,9 +61,9 @@ class Release(KeyDecision):
             return {
                 "title": ngettext("Release %(number)s slot?", "Release %(number)s slots?", slots) % number,
                 "warning": _(
-                    "No job that holds a slot of this key is running under a lease. The slots are freed and the next "
-                    "parked jobs are let in, never more than the limit. A job whose slot is gone takes a new one when "
-                    "it runs again, or is parked."
+                    "None of the jobs that hold a slot of this key is running. The slots will be released, and parked "
+                    "jobs will take them, up to the limit. A job that loses its slot must acquire a new one before it "
+                    "runs again, and is parked if none is free."
                 ),
                 "button": button,
             }
@@ -75,13 +75,14 @@ class Release(KeyDecision):
             )
             % number,
             "warning": ngettext(
-                "%(number)s job that holds a slot of this key is probably still running: its lease is fresh. Release it, "
-                "and another will start beside it. The running one is told to stop and its result will not count, but "
-                "it may go on working until it hears of it. Its job goes back into the line and runs again from the start.",
-                "%(number)s jobs that hold slots of this key are probably still running: their leases are fresh. Release "
-                "them, and others will start beside them. The running ones are told to stop and their results will not "
-                "count, but they may go on working until they hear of it. Their jobs go back into the line and run again "
-                "from the start.",
+                "%(number)s job that holds a slot of this key is probably still running: its lease has not expired. "
+                "If you release the slot, another job will start alongside it. The running job will be asked to stop "
+                "and its result will be ignored, but it may keep working until notified. It will be requeued and run "
+                "again from the start.",
+                "%(number)s jobs that hold slots of this key are probably still running: their leases have not "
+                "expired. If you release the slots, other jobs will start alongside them. The running jobs will be "
+                "asked to stop and their results will be ignored, but they may keep working until notified. They will"
+                " be requeued and run again from the start.",
                 running,
             )
             % {"number": formatting.number(running)},
@@ -108,8 +109,8 @@ class Release(KeyDecision):
             yield _released(freed), messages.SUCCESS if freed else messages.WARNING
         if kept:
             text = ngettext(
-                "%(number)s job is running under a lease that was not confirmed: it keeps its slot.",
-                "%(number)s jobs are running under leases that were not confirmed: they keep their slots.",
+                "%(number)s running job was not covered by your confirmation and keeps its slot.",
+                "%(number)s running jobs were not covered by your confirmation and keep their slots.",
                 len(kept),
             )
             yield text % {"number": formatting.number(len(kept))}, messages.WARNING
@@ -135,10 +136,10 @@ class DiscardParked(KeyDecision):
         return {
             "title": ngettext("Discard %(number)s parked job?", "Discard %(number)s parked jobs?", many) % number,
             "warning": ngettext(
-                "%(number)s job that is parked for this key is discarded and never runs. It is kept among the finished "
-                "ones. Jobs that are enqueued after this page was opened stay, and so do those that hold a slot.",
-                "%(number)s jobs that are parked for this key are discarded and never run. They are kept among the "
-                "finished ones. Jobs that are enqueued after this page was opened stay, and so do those that hold a slot.",
+                "%(number)s job parked for this key will be discarded and moved to the finished jobs without running."
+                " Jobs that hold a slot, and jobs enqueued after this page was opened, are not affected.",
+                "%(number)s jobs parked for this key will be discarded and moved to the finished jobs without "
+                "running. Jobs that hold a slot, and jobs enqueued after this page was opened, are not affected.",
                 many,
             )
             % number,
@@ -155,7 +156,7 @@ class DiscardParked(KeyDecision):
         """Discard them batch by batch; the log says before what was decided, and after what was done."""
         up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
         about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
-        log(about, gettext("Decided to discard the parked jobs up to job %(id)s.") % {"id": up_to})
+        log(about, gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})
         done = concurrency.discard_parked(StoredKey(found.key), up_to=up_to, seen_at=seen_at)
         text = ngettext("%(number)s parked job was discarded.", "%(number)s parked jobs were discarded.", done)
         text %= {"number": formatting.number(done)}
@@ -184,18 +185,18 @@ class DiscardLock(KeyDecision):
         if found.of_batch:
             title = gettext("Discard the lock of batch %(id)s?")
             warning = gettext(
-                "Batch %(id)s goes on as it is. With its key free another batch with this key may then run beside it: the "
-                "same work may be done twice. Nothing undoes that."
+                "Batch %(id)s will continue unchanged. Once its key is free, another batch with this key can run at "
+                "the same time, so the same work may be done twice. This cannot be undone."
             )
         elif found.strategy == UniquenessKey.Strategy.WHILE_EXECUTING:
             warning = gettext(
-                "Job %(id)s goes on as it is. With its key free another job of this key may run beside it: the same "
-                "work may then be done twice. Nothing undoes that."
+                "Job %(id)s will continue unchanged. Once its key is free, another job with this key can run at the "
+                "same time, so the same work may be done twice. This cannot be undone."
             )
         else:
             warning = gettext(
-                "Job %(id)s goes on as it is. With its key free the same job can be enqueued once more: it may then "
-                "exist twice. Nothing undoes that."
+                "Job %(id)s will continue unchanged. Once its key is free, the same job can be enqueued again, so it "
+                "may exist twice. This cannot be undone."
             )
         return {
             "title": title % job,

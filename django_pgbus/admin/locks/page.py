@@ -40,11 +40,11 @@ VIEW_LIMITED: Final = "pgbus.view_semaphore"
 VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
 PLACES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
     "running": (Message, _("running")),
-    "line": (Message, _("in line")),
+    "line": (Message, _("ready")),
     "delayed": (Delayed, _("delayed")),
     "parked": (BlockedExecution, _("parked")),
     "batch": (Batch, _("not finished")),
-    "": (None, _("nowhere: its key is freed within a minute")),
+    "": (None, _("missing: its key will be released within a minute")),
 }
 
 
@@ -189,18 +189,18 @@ def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
     """Yield how the holders are, in words, and the kind that colours them."""
     number = {"number": formatting.number(key.beating), "time": formatting.clock(key.beating_until)}
     if key.beating == 1:
-        yield {"kind": "running", "text": gettext("running and beating until %(time)s") % number}
+        yield {"kind": "running", "text": gettext("running, leased until %(time)s") % number}
     elif key.beating:
-        yield {"kind": "running", "text": gettext("%(number)s running and beating until %(time)s") % number}
+        yield {"kind": "running", "text": gettext("%(number)s running, leased until %(time)s") % number}
     if key.waiting:
         text = ngettext("waiting", "%(number)s waiting", key.waiting)
         yield {"kind": "waiting", "text": text % {"number": formatting.number(key.waiting)}}
     if key.silent:
         number = {"number": formatting.number(key.silent), "time": formatting.clock(key.silent_since)}
         if key.silent_since is None:
-            text = ngettext("silent", "%(number)s silent", key.silent)
+            text = ngettext("unresponsive", "%(number)s unresponsive", key.silent)
         else:
-            text = ngettext("silent since %(time)s", "%(number)s silent since %(time)s", key.silent)
+            text = ngettext("unresponsive since %(time)s", "%(number)s unresponsive since %(time)s", key.silent)
         yield {"kind": "lost", "text": text % number}
     if not key.slots:
         yield {"kind": "quiet", "text": gettext("no holder")}
@@ -217,11 +217,12 @@ def _locked(key: KeyStats) -> str:
     }
     if not backend.since:
         text = gettext(
-            "Locked by database session %(pid)s (%(application)s). Nobody is let in until its transaction ends."
+            "Locked by database session %(pid)s (%(application)s). No job can take a slot until that session's "
+            "transaction ends."
         )
     else:
         text = gettext(
-            "Locked by database session %(pid)s (%(application)s) since %(time)s. Nobody is let in until its "
-            "transaction ends."
+            "Locked by database session %(pid)s (%(application)s) since %(time)s. No job can take a slot until "
+            "that session's transaction ends."
         )
     return text % named
