@@ -71,7 +71,7 @@ def test_each_says_why_it_waits(admin_client: Client) -> None:
         rows.a_message().pk: ("ready", "The next free worker takes it when its turn comes."),
         rows.a_message(queue="paused").pk: ("queue paused", "Queue paused is paused"),
         rows.a_message(queue="unserved").pk: ("no worker", "No running worker serves queue unserved."),
-        rows.a_message(task=rows.GONE).pk: ("no code", "There is no code at its path"),
+        rows.a_message(task=rows.GONE).pk: ("no code", "Its code cannot be imported"),
         rows.a_running(worker.id).pk: ("running", "It runs on shop-1."),
         rows.a_delayed(due_at=due).pk: ("scheduled", "Waits until "),
         rows.a_delayed(due_at=due, reason="retry", attempts=2, errors=[rows.error()]).pk: (
@@ -79,9 +79,9 @@ def test_each_says_why_it_waits(admin_client: Client) -> None:
             "Attempt 3 of 5 at ",
         ),
         rows.a_delayed(due_at=due, reason="snoozed").pk: ("snoozed", "It asked to be run later"),
-        rows.a_delayed(due_at=rows.now() - SECOND, task=rows.GONE).pk: ("no code", "There is no code"),
+        rows.a_delayed(due_at=rows.now() - SECOND, task=rows.GONE).pk: ("no code", "Its code cannot be imported"),
         rows.a_parked("printer").pk: ("waits for a slot", "Parked for a slot of the key"),
-        rows.a_parked("order-17", waits_for="key").pk: ("waits for its key", "Parked behind the key"),
+        rows.a_parked("order-17", waits_for="key").pk: ("waits for its key", "Waiting for the uniqueness key"),
         rows.a_parked("printer", due_at=due).pk: ("not due yet", "It is parked until it is due"),
         rows.a_dead_letter().pk: ("dead", "no attempts left, after 5 attempts"),
     }
@@ -166,7 +166,7 @@ def test_part_of_a_task_finds_it_in_every_state(places: Places, admin_client: Cl
     assert found(admin_client, q="CHARGE") == ids
     assert found(admin_client, q=charge) == ids
     assert found(admin_client, q="no%such_") == []
-    assert "Look among the finished jobs too" in page(admin_client, q="charge").content.decode()
+    assert "Search the finished jobs too" in page(admin_client, q="charge").content.decode()
 
 
 def test_a_search_says_how_far_it_has_looked(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -175,7 +175,7 @@ def test_a_search_says_how_far_it_has_looked(admin_client: Client, monkeypatch: 
     assert notes(admin_client, q="import") == []
     ids.append(rows.a_message().pk)
     assert found(admin_client, q="import") == ids[:0:-1]
-    assert notes(admin_client, q="import") == ["Searched are the newest 3. Older ones are found by their ID."]
+    assert notes(admin_client, q="import") == ["Only the newest 3 were searched. Search by ID to find older ones."]
 
 
 def test_a_key_finds_who_holds_it_and_who_waits(admin_client: Client) -> None:
@@ -185,7 +185,7 @@ def test_a_key_finds_who_holds_it_and_who_waits(admin_client: Client) -> None:
     listed = by_id(admin_client, q="printer")
     assert set(listed) == {holder.pk, *parked}
     assert listed[holder.pk]["holds"] == "Holds a slot of this key."
-    assert notes(admin_client, q="printer") == ["1 job holds a slot of this key.", "2 jobs are parked for it."]
+    assert notes(admin_client, q="printer") == ["1 job holds a slot of this key.", "2 jobs are parked for this key."]
 
 
 def test_a_uniqueness_key_finds_its_holder(admin_client: Client) -> None:
@@ -242,7 +242,7 @@ def test_a_part_that_takes_too_long_says_so_and_the_rest_is_shown(
     shown = found(admin_client)
     assert places.dead.pk not in shown
     assert set(shown) == {places.ready.pk, places.running.pk, places.delayed.pk, places.parked.pk}
-    assert notes(admin_client) == ["This took too long, and is not shown: dead letters."]
+    assert notes(admin_client) == ["Not shown because the query took too long: dead letters."]
 
 
 def test_numbers_that_take_too_long_are_left_out(
@@ -265,16 +265,16 @@ def test_a_mixed_selection_is_asked_about_with_the_number_it_fits(places: Places
     response = decide(admin_client, "run_now", *chosen, post="", index=0)
     text = response.content.decode()
     assert "Run 1 job now?" in text
-    assert "4 of the chosen jobs are in no state for this" in text
+    assert "4 of the selected jobs are left unchanged" in text
     assert Delayed.objects.filter(pk=places.delayed.pk).exists(), "nothing is done before it is confirmed"
 
 
 def test_each_decision_acts_on_those_it_fits_and_says_how_many_it_did_not(places: Places, admin_client: Client) -> None:
     chosen = [places.ready, places.running, places.delayed, places.parked, places.dead]
-    unfit = "%d of the chosen jobs are in no state for this, or you may not decide so: they are left as they are."
-    assert told(decide(admin_client, "run_now", *chosen)) == ["1 job stands in the line now.", unfit % 4]
+    unfit = "%d of the selected jobs are left unchanged: this action does not apply to their state, or you do not have permission."
+    assert told(decide(admin_client, "run_now", *chosen)) == ["1 job is now ready to run.", unfit % 4]
     assert told(decide(admin_client, "hand_back", *chosen)) == [
-        "1 job was taken from its worker and stands in the line again.",
+        "1 job was taken from its worker and requeued.",
         unfit % 4,
     ]
     assert told(decide(admin_client, "redrive", *chosen)) == ["1 dead letter was redriven.", unfit % 4]
@@ -290,10 +290,10 @@ def test_each_decision_acts_on_those_it_fits_and_says_how_many_it_did_not(places
 
 
 def test_nothing_chosen_or_nothing_left_is_said(places: Places, admin_client: Client) -> None:
-    assert told(decide(admin_client, "discard")) == ["No job was chosen."]
+    assert told(decide(admin_client, "discard")) == ["No jobs were selected."]
     Message.objects.filter(pk=places.ready.pk).delete()
     assert told(decide(admin_client, "discard", places.ready)) == [
-        "Nothing was changed: none of the chosen jobs is here."
+        "Nothing was changed. The selected jobs have finished or no longer exist."
     ]
 
 
@@ -366,19 +366,19 @@ def test_the_page_of_a_job_tells_what_happened_in_order(admin_client: Client) ->
     ]
     assert steps(admin_client, rows.a_running(worker.id, ready_at=rows.now() - timedelta(seconds=9), **history)) == [
         *past,
-        ("In the line", "of queue default"),
+        ("Ready", "in queue default"),
         ("Claimed", "on shop-1"),
-        ("Its lease ends, unless it is renewed", ""),
+        ("Lease expires unless renewed", ""),
     ]
-    assert steps(admin_client, rows.a_parked("printer", **history)) == [*past, ("Parked", "behind key printer")]
+    assert steps(admin_client, rows.a_parked("printer", **history)) == [*past, ("Parked", "waiting for key printer")]
     assert steps(admin_client, rows.a_dead_letter(worker=worker.id, **history)) == [
         *past,
-        ("Its last run began", "on shop-1"),
-        ("Gave up", "no attempts left"),
+        ("Last run started", "on shop-1"),
+        ("Became a dead letter", "no attempts left"),
     ]
     assert steps(admin_client, rows.an_archived(worker=worker.id, **history)) == [
         *past,
-        ("Its last run began", "on shop-1"),
+        ("Last run started", "on shop-1"),
         ("succeeded", ""),
     ]
 

@@ -459,7 +459,7 @@ def test_a_job_says_which_batch_it_belongs_to(login: Login, admin_client: Client
 def test_a_job_outlives_its_batch(admin_client: Client) -> None:
     job = rows.a_dead_letter(batch_id=4711)
     text = admin_client.get(reverse("admin:pgbus_deadletter_change", args=[job.pk])).content.decode()
-    assert '4711 <span class="pgbus-quiet">finished, and not kept any longer</span>' in text
+    assert '4711 <span class="pgbus-quiet">finished and since deleted</span>' in text
 
 
 @pytest.mark.parametrize("query", ["batch=x", "batch=%00", "batch=", "batch=-1", f"batch={'9' * 30}"])
@@ -477,16 +477,16 @@ def test_a_redrive_says_that_a_batch_does_not_count_its_member_again(admin_clien
     letters = [rows.a_dead_letter(batch_id=batch.pk) for _ in range(3)]
     other = rows.a_dead_letter()
     asked = select(admin_client, "deadletter", "redrive", letters, index=0).content.decode()
-    assert "has counted it as failed does not count again, and no finished batch is opened again." in asked
+    assert "has already counted the job as failed does not count it again and is not reopened." in asked
     assert told(decide(admin_client, letters[0], "redrive")) == [
         "1 dead letter was redriven.",
-        "1 redriven job was a member of a batch that has counted it as failed: it does not count again, and no finished "
-        "batch is opened again.",
+        "1 redriven job was already counted as failed by a batch. It will not be counted again, and a finished "
+        "batch will not be reopened.",
     ]
     assert told(select(admin_client, "deadletter", "redrive", [*letters[1:], other], post="yes")) == [
         "3 dead letters were redriven.",
-        "2 redriven jobs were members of a batch that has counted them as failed: they do not count again, and no "
-        "finished batch is opened again.",
+        "2 redriven jobs were already counted as failed by a batch. They will not be counted again, and a "
+        "finished batch will not be reopened.",
     ]
     assert not DeadLetter.objects.exists()
     assert LogEntry.objects.count() == 4
@@ -518,7 +518,7 @@ def test_the_key_of_a_batch_that_is_nowhere_says_so(admin_client: Client) -> Non
     for batch in (rows.a_finished_batch(), None):
         rows.a_lock(batch.pk if batch else 4711, f"key {batch}", strategy="until_finished", queue="")
     for row in unique_rows(admin_client).values():
-        assert str(row["place"]) == "nowhere: its key is freed within a minute"
+        assert str(row["place"]) == "missing: its key will be released within a minute"
         assert row["holder"].startswith("batch ")
 
 
@@ -529,7 +529,7 @@ def test_discarding_the_lock_of_a_batch_warns_of_another_batch(admin_client: Cli
     url = unique_rows(admin_client)["orders"]["discard_url"]
     asked = admin_client.get(url).content.decode()
     assert f"Discard the lock of batch {batch.id}?" in asked
-    assert "another batch with this key may then run beside it" in asked
+    assert "another batch with this key can run at the same time" in asked
     assert UniquenessKey.objects.exists(), "GET changes nothing"
     assert told(confirm(admin_client, url)) == [f"The lock of batch {batch.id} was discarded."]
     assert logged() == [("uniquenesskey", "orders", f"The lock that batch {batch.id} held was discarded.")]

@@ -190,7 +190,7 @@ def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: p
     for name, query in (("message", {"o": "-1"}), ("queuestate", {})):
         response = admin_client.get(reverse(f"admin:pgbus_{name}_changelist", query=query))
         assert response.status_code == 503
-        assert "told to stop" in response.content.decode()
+        assert "was canceled" in response.content.decode()
     index = admin_client.get(reverse("admin:app_list", args=["pgbus"])).content.decode()
     assert "queues (took too long)" in index
 

@@ -84,7 +84,7 @@ def test_discard_settles_what_waits(which: str, places: Places, admin_client: Cl
 def test_discard_marks_what_runs(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.running, "discard")
     assert Message.objects.get(pk=places.running.pk).discard_requested
-    assert told(response) == ["1 job is running: its worker is told with its next beat."]
+    assert told(response) == ["1 job is running. Its worker will be asked to stop it at the next heartbeat."]
     assert logged() == [("message", str(places.running.pk), "Discard requested while it ran.")]
     assert "discarding" in response.content.decode()
 
@@ -110,8 +110,8 @@ def test_mixed_outcomes_are_told_apart(places: Places, admin_client: Client) -> 
     response = select(admin_client, "message", "discard", chosen, post="yes")
     assert told(response) == [
         "1 job was discarded.",
-        "1 job is running: its worker is told with its next beat.",
-        "1 of the chosen jobs had left before and was not touched.",
+        "1 job is running. Its worker will be asked to stop it at the next heartbeat.",
+        "1 of the selected jobs had already ended and was left unchanged.",
     ]
 
 
@@ -126,21 +126,21 @@ def test_one_that_left_between_reading_and_deciding_is_named(
 
     monkeypatch.setattr(lifecycle, "discard", meanwhile)
     response = select(admin_client, "message", "discard", [places.ready], post="yes")
-    assert told(response) == ["1 job had left before and was not touched."]
+    assert told(response) == ["1 job had already ended and was left unchanged."]
     assert logged() == []
 
 
 def test_nothing_left_is_said(places: Places, admin_client: Client) -> None:
     DeadLetter.objects.all().delete()
     response = select(admin_client, "deadletter", "redrive", [places.dead], post="yes")
-    assert told(response) == ["Nothing was changed: the jobs are not here any more."]
+    assert told(response) == ["Nothing was changed. The selected jobs are no longer in this list."]
 
 
 def test_a_decision_about_one_that_moved_leads_to_where_it_is(places: Places, admin_client: Client) -> None:
     lifecycle.redrive([places.dead.pk])
     response = decide(admin_client, places.dead, "discard")
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[places.dead.pk])
-    assert told(response) == [f"Job {places.dead.pk} is in the line."]
+    assert told(response) == [f"Job {places.dead.pk} is ready or running."]
     assert not Archived.objects.filter(pk=places.dead.pk).exists()
 
 
@@ -187,7 +187,7 @@ def test_more_than_a_request_carries_out_goes_on_in_parts(places: Places, admin_
     response = select(admin_client, "deadletter", "redrive", select_across=1, index=0)
     text = response.content.decode()
     assert "Redrive 71 dead letters?" in text
-    assert "They are taken 30 at a time." in text
+    assert "Jobs are processed 30 at a time." in text
     later = rows.a_dead_letter(died_at=rows.now() + timedelta(seconds=1))
     said = []
     while not said or "Continue" in text:
@@ -239,7 +239,7 @@ def test_what_is_left_as_it_was_is_counted_and_not_tried_again(
     for _ in range(2):
         response = admin_client.post(path, fields(response))
     so_far = response.context["progress"]
-    assert (so_far.text, so_far.left_text) == ("Finished: 37 done.", "4 were left as they were.")
+    assert (so_far.text, so_far.left_text) == ("Finished: 37 done.", "4 were left unchanged.")
     assert DeadLetter.objects.count() == 4
 
 
@@ -264,7 +264,7 @@ def test_more_than_a_million_are_said_to_be_about_so_many(
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
     text = response.content.decode()
     assert "Discard 1,230,000 dead letters?" in text
-    assert "Their number is an estimate." in text
+    assert "The number of jobs is an estimate." in text
     response = admin_client.post(reverse("admin:pgbus_deadletter_changelist"), fields(response))
     assert response.context["progress"].text == "30 of about 1,230,000 done."
 
@@ -282,7 +282,7 @@ def test_ids_are_named_in_runs(ids: list[int], told: list[str]) -> None:
 def test_run_now_puts_a_delayed_job_into_the_line(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.delayed, "run_now")
     assert Message.objects.filter(pk=places.delayed.pk).exists()
-    assert told(response) == ["1 job stands in the line now."]
+    assert told(response) == ["1 job is now ready to run."]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[places.delayed.pk])
     assert logged() == [("delayed", str(places.delayed.pk), "Run now.")]
 
@@ -293,8 +293,8 @@ def test_run_now_lets_a_parked_job_ask_for_its_slot(admin_client: Client) -> Non
     later, now = rows.a_parked(due_at=rows.now() + timedelta(hours=1)), rows.a_parked()
     response = select(admin_client, "blockedexecution", "run_now", [later, now], post="yes")
     assert told(response) == [
-        "1 job does not wait for its time any more, and is let in when there is room.",
-        "1 job was not waiting for its time and was not touched.",
+        "1 job is now due. It will run when its slot or key is free.",
+        "1 job was not scheduled for later and was left unchanged.",
     ]
     assert BlockedExecution.objects.get(pk=later.pk).due_at is None
     assert logged() == [("blockedexecution", str(later.pk), "Run now.")]
@@ -304,11 +304,11 @@ def test_hand_back_takes_a_running_job_from_its_worker(places: Places, admin_cli
     path = reverse("admin:pgbus_message_hand_back", args=[places.running.pk])
     text = admin_client.get(path).content.decode()
     assert "Hand back 1 running job?" in text
-    assert "it may go on beside the new run" in text
+    assert "It may overlap with the new run" in text
     response = decide(admin_client, places.running, "hand_back")
     job = Message.objects.get(pk=places.running.pk)
     assert (job.leased_until, job.delivery, job.attempts) == (None, 2, 0)
-    assert told(response) == ["1 job was taken from its worker and stands in the line again."]
+    assert told(response) == ["1 job was taken from its worker and requeued."]
     assert logged() == [("message", str(job.pk), "Handed back while it ran.")]
 
 

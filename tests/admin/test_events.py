@@ -186,7 +186,7 @@ def test_processed_and_dead_stand_with_the_newest_event_first(admin_client: Clie
     ("note", "why"),
     [
         ("completed", "Another delivery of this event had already been handled."),
-        ("cached", "as this worker knew"),
+        ("cached", "according to the worker"),
         ("owned", "Another copy of this event was being handled."),
         ("of another version", "of another version"),
     ],
@@ -487,9 +487,9 @@ def test_half_an_event_is_shown_as_one_wherever_it_is(lacking: str, admin_client
 
 
 def test_whether_it_counts_once_is_said(admin_client: Client) -> None:
-    assert "at most one run of this handler counts" not in page(admin_client, rows.a_message(**rows.event()))
+    assert "at most one run of this handler is recorded" not in page(admin_client, rows.a_message(**rows.event()))
     once = rows.a_message(**rows.event(constraints='{"idempotent": true}'))
-    assert "at most one run of this handler counts" in page(admin_client, once)
+    assert "at most one run of this handler is recorded" in page(admin_client, once)
 
 
 # --- decisions ----------------------------------------------------------------------------------------

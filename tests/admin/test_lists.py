@@ -163,8 +163,8 @@ def test_a_job_of_a_silent_worker_runs_again_only_where_somebody_serves_its_queu
     job = rows.a_running(uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1))
     page = reverse("admin:pgbus_message_change", args=[job.pk])
     text = admin_client.get(page).content.decode()
-    assert "Its lease ended: its worker fell silent" in text
-    assert "unless it is renewed" not in text
+    assert "Lease expired: the worker stopped responding" in text
+    assert "unless renewed" not in text
     assert "no other serves queue default. The job runs again as soon as one does." in text
     assert "Start one: <code>manage.py runworker</code>" in text
     rows.a_worker()
@@ -181,10 +181,10 @@ def test_its_page_says_why_it_waits_and_what_goes_first(admin_client: Client) ->
     last = rows.a_message()
     text = admin_client.get(reverse("admin:pgbus_message_change", args=[last.pk])).content.decode()
     assert "No worker is running." in text
-    assert "4 jobs of its queue go first" in text
+    assert "4 jobs are ahead of it" in text
     rows.a_worker()
     text = admin_client.get(reverse("admin:pgbus_message_change", args=[urgent.pk])).content.decode()
-    assert "the next of its queue" in text
+    assert "next in its queue" in text
     assert "The next free worker takes it when its turn comes." in text
 
 
@@ -218,7 +218,7 @@ def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
     assert found(admin_client, "archived", outcome="discarded") == jobs[:4]
     assert found(admin_client, "archived", q=str(jobs[-1])) == jobs[-1:]
     text = admin_client.get(reverse("admin:pgbus_archived_changelist", query={"q": "order"})).content.decode()
-    assert "Searched are the newest 3." in text
+    assert "Only the newest 3 were searched." in text
     text = admin_client.get(reverse("admin:pgbus_archived_changelist")).content.decode()
     assert "Searched are" not in text
 

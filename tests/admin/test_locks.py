@@ -93,7 +93,7 @@ def test_the_concurrency_section_shows_who_holds_and_who_waits(admin_client: Cli
     row = found["a"]
     assert (row["slots"], row["capacity"], row["at_limit"], row["parked"]) == ("2", "2", True, "3")
     assert [holder["job"] for holder in row["holders"]] == ids[:2]
-    assert leases(admin_client) == ["running and beating", "waiting"]
+    assert leases(admin_client) == ["running, leased", "waiting"]
     assert leases(admin_client, "b") == ["waiting"]
     cards = {str(card["label"]): card["number"] for card in shown(admin_client)["limited"]["cards"]}
     assert (cards["parked jobs"], cards["slots held"], cards["keys at their limit"]) == ("3", "3", "2")
@@ -108,9 +108,9 @@ def test_the_concurrency_section_shows_who_holds_and_who_waits(admin_client: Cli
 def test_leases_are_said_in_words(admin_client: Client) -> None:
     enqueue(one, "a")
     delivery = run()
-    assert leases(admin_client) == ["running and beating"]
+    assert leases(admin_client) == ["running, leased"]
     lapse(delivery.id)
-    assert leases(admin_client) == ["silent"]
+    assert leases(admin_client) == ["unresponsive"]
     Slot.objects.all().delete()
     rows.a_parked("a")
     assert leases(admin_client) == ["no holder"]
@@ -120,7 +120,7 @@ def test_the_uniqueness_section_shows_what_is_held(admin_client: Client) -> None
     first, second = enqueue(unique, "a"), enqueue(unique, "b", after=60)
     found = unique_rows(admin_client)
     assert [(row["key"], row["job"], str(row["place"])) for row in found.values()] == [
-        ("a", first, "in line"),
+        ("a", first, "ready"),
         ("b", second, "delayed"),
     ]
     for row in found.values():
@@ -197,7 +197,7 @@ def test_release_frees_what_waits_and_lets_in_the_next(admin_client: Client) -> 
     first, second = enqueue(one, "a"), enqueue(one, "a")
     url = limited(admin_client)["a"]["release_url"]
     asked = ask(admin_client, url)
-    assert "No job that holds a slot of this key is running under a lease." in asked.content.decode()
+    assert "None of the jobs that hold a slot of this key is running." in asked.content.decode()
     assert "stern" not in asked.context
     assert slots() == {first: 1}, "GET changes nothing"
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
@@ -220,7 +220,7 @@ def test_release_of_a_running_holder_needs_the_sterner_text(admin_client: Client
     text = asked.content.decode()
     assert "Release 1 slot although a job is running?" in text
     assert "probably still running" in text
-    assert "another will start beside it" in text
+    assert "another job will start alongside it" in text
     assert dict(asked.context["hidden"]) == {"running": f"{first}:{old.delivery}"}
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
     assert (state(first), state(second), slots()) == ("ready", "ready", {second: 1})
@@ -231,7 +231,7 @@ def test_a_post_that_never_saw_the_sterner_text_leaves_the_running(admin_client:
     first = enqueue(one, "a")
     run()
     response = admin_client.post(address("release", key="a"), {"post": "yes"}, follow=True)
-    assert told(response) == ["1 job is running under a lease that was not confirmed: it keeps its slot."]
+    assert told(response) == ["1 running job was not covered by your confirmation and keeps its slot."]
     assert slots() == {first: 1}
     assert logged() == []
 
@@ -243,7 +243,7 @@ def test_what_began_to_run_since_the_plain_text_keeps_its_slot(admin_client: Cli
     assert claim_and_pick_up(limit=1).taken[0].id == first
     assert told(answer(admin_client, url, asked)) == [
         "1 slot was released.",
-        "1 job is running under a lease that was not confirmed: it keeps its slot.",
+        "1 running job was not covered by your confirmation and keeps its slot.",
     ]
     assert first in slots()
     assert state(second) == "ready"
@@ -258,7 +258,7 @@ def test_another_run_than_the_one_confirmed_keeps_its_slot(admin_client: Client)
     succeed(old)
     assert run().id == second
     assert told(answer(admin_client, url, asked)) == [
-        "1 job is running under a lease that was not confirmed: it keeps its slot."
+        "1 running job was not covered by your confirmation and keeps its slot."
     ]
     assert slots() == {second: 1}
 
@@ -296,14 +296,14 @@ def test_discard_parked_names_the_number_and_leaves_what_came_since(admin_client
     asked = ask(admin_client, url)
     text = asked.content.decode()
     assert "Discard 3 parked jobs?" in text
-    assert "3 jobs that are parked for this key are discarded and never run." in text
+    assert "3 jobs parked for this key will be discarded" in text
     since = enqueue(one, "a")
     assert parked() == sorted([*shown_then, other, since]), "GET changes nothing"
     assert told(answer(admin_client, url, asked)) == ["3 parked jobs were discarded."]
     assert [state(id) for id in shown_then] == ["discarded"] * 3
     assert (state(first), state(since), state(other)) == ("ready", "parked", "parked")
     assert logged() == [
-        ("semaphore", "a", f"Decided to discard the parked jobs up to job {shown_then[-1]}."),
+        ("semaphore", "a", f"Started discarding the parked jobs up to job {shown_then[-1]}."),
         ("semaphore", "a", "3 parked jobs were discarded."),
     ]
 
@@ -324,7 +324,7 @@ def test_discard_parked_asks_again_unless_it_is_said_up_to_where(up_to: str, adm
 def test_discard_lock_frees_the_key_and_leaves_the_job(admin_client: Client) -> None:
     first = enqueue(unique, "a")
     url = unique_rows(admin_client)["a"]["discard_url"]
-    assert "it may then exist twice" in ask(admin_client, url).content.decode()
+    assert "it may exist twice" in ask(admin_client, url).content.decode()
     assert keys() == {"a": first}, "GET changes nothing"
     assert told(confirm(admin_client, url)) == [f"The lock of job {first} was discarded."]
     assert keys() == {}
@@ -338,7 +338,7 @@ def test_discard_lock_lets_in_who_waits_for_the_key(admin_client: Client) -> Non
     claim_and_pick_up()
     assert state(second) == "parked"
     url = address("discard_lock", key="a", job=first)
-    assert "may then be done twice" in ask(admin_client, url).content.decode()
+    assert "may be done twice" in ask(admin_client, url).content.decode()
     confirm(admin_client, url)
     assert state(second) == "ready"
 
@@ -404,7 +404,7 @@ def test_a_run_that_began_after_the_page_was_shown_keeps_its_slot(admin_client: 
     succeed(shown)
     assert run().id == second
     response = admin_client.post(url, {"post": "yes", **hidden}, follow=True)
-    assert told(response) == ["1 job is running under a lease that was not confirmed: it keeps its slot."]
+    assert told(response) == ["1 running job was not covered by your confirmation and keeps its slot."]
     assert list(slots()) == [second]
     assert state(first) == "succeeded"
 

@@ -176,10 +176,10 @@ def test_the_workers_that_are_not_well_stand_first(admin_client: Client) -> None
     rows.a_worker(name="d", beat_at=rows.now() - timedelta(minutes=2))
     found = table(admin_client, "workers")
     assert [(name, str(row["state"])) for name, row in found.items()] == [
-        ("d", "silent"),
-        ("c", "deaf"),
+        ("d", "unresponsive"),
+        ("c", "polling only"),
         ("b", "stopping"),
-        ("a", "beating"),
+        ("a", "healthy"),
     ]
 
 

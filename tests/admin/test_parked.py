@@ -89,10 +89,10 @@ def test_its_page_shows_what_constrains_it(admin_client: Client) -> None:
     job = rows.a_parked(constraints=bound)
     text = page(admin_client, job)
     assert (
-        '<code class="pgbus-key">order-17</code> <span class="pgbus-quiet">at most one until it is executed</span>'
+        '<code class="pgbus-key">order-17</code> <span class="pgbus-quiet">at most one job with this key, from enqueueing until it has run</span>'
         in text
     )
-    assert "at most 3 at once; one that runs and is silent for 15 min 0 s is presumed dead" in text
+    assert "at most 3 at once; a running job is presumed dead after 15 min 0 s without a heartbeat" in text
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "printer"}) in text
     assert "Constraints" not in page(admin_client, rows.a_message())
     assert "order-17" in page(admin_client, rows.a_message(constraints=bound))
@@ -161,7 +161,7 @@ def test_a_redrive_that_is_refused_says_why(admin_client: Client) -> None:
     response = select(admin_client, "deadletter", "redrive", letters, post="yes")
     assert told(response) == [
         "2 dead letters were redriven.",
-        f"Dead letter {held} stays: {holder} holds its key a.",
+        f"Dead letter {held} was not redriven: {holder} holds its key a.",
     ]
     assert (state(held), Message.objects.filter(pk=free).count()) == ("dead", 1)
 
@@ -173,7 +173,7 @@ def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client
     enqueue(one_or_error, "a")
     response = decide(admin_client, DeadLetter.objects.get(), "redrive")
     assert told(response) == [
-        f"Dead letter {first} stays: 1 job of its key a is allowed at once, and is running or waiting."
+        f"Dead letter {first} was not redriven: its key a has reached the limit of 1 running or waiting job."
     ]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_deadletter_change", args=[first])
     assert LogEntry.objects.count() == 0
@@ -186,7 +186,7 @@ def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Cl
     letters = [rows.a_dead_letter(constraints=bound) for _ in range(13)]
     said = told(select(admin_client, "deadletter", "redrive", letters, post="yes"))
     assert len(said) == 11
-    assert said[-1] == "3 more dead letters stay for such reasons."
+    assert said[-1] == "3 more dead letters were not redriven because of a held key or a concurrency limit."
 
 
 def test_a_holder_whose_worker_fell_silent_does_not_beat(admin_client: Client) -> None:
@@ -194,9 +194,9 @@ def test_a_holder_whose_worker_fell_silent_does_not_beat(admin_client: Client) -
     holder = rows.a_running()
     rows.a_beating_slot(holder.pk)
     waits = rows.a_parked()
-    assert "beats until" in page(admin_client, waits)
+    assert "leased until " in page(admin_client, waits)
     Message.objects.filter(pk=holder.pk).update(leased_until=rows.now() - timedelta(minutes=1))
     for job in (waits, holder):
         text = page(admin_client, job)
-        assert "beats until" not in text
-        assert "silent since" in text
+        assert "leased until " not in text
+        assert "unresponsive since" in text

@@ -825,4 +825,4 @@ def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: p
     for path in (address(stream), reverse("admin:pgbus_streamlog_changelist")):
         response = admin_client.get(path)
         assert response.status_code == 503
-        assert "told to stop" in response.content.decode()
+        assert "was canceled" in response.content.decode()

@@ -23,10 +23,10 @@ def test_health_is_said_in_words(admin_client: Client) -> None:
     Election.objects.create(office="dispatcher", worker=beating.id, until=rows.now() + timedelta(minutes=1))
     found = {row["name"]: row for row in admin_client.get(reverse(PAGE)).context["rows"]}
     assert {name: str(row["state"]) for name, row in found.items()} == {
-        "a": "beating",
-        "b": "deaf",
+        "a": "healthy",
+        "b": "polling only",
         "c": "stopping",
-        "d": "silent",
+        "d": "unresponsive",
     }
     assert str(found["d"]["detail"]).startswith("since ")
     assert [name for name, row in found.items() if row["dispatcher"]] == ["a"]
@@ -35,10 +35,10 @@ def test_health_is_said_in_words(admin_client: Client) -> None:
 def test_what_a_silent_worker_held_runs_elsewhere_only_if_there_is_one(admin_client: Client) -> None:
     rows.a_worker(name="gone", beat_at=rows.now() - timedelta(minutes=2))
     (gone,) = admin_client.get(reverse(PAGE)).context["rows"]
-    assert str(gone["detail"]).endswith("what it held runs again as soon as a worker runs")
+    assert str(gone["detail"]).endswith("its jobs will be rerun once a worker is available")
     rows.a_worker(name="here")
     (gone, _) = admin_client.get(reverse(PAGE)).context["rows"]
-    assert str(gone["detail"]).endswith("what it held runs again elsewhere")
+    assert str(gone["detail"]).endswith("other workers will rerun its jobs")
 
 
 def test_without_a_worker_the_page_says_how_to_start_one(admin_client: Client) -> None:

@@ -194,7 +194,7 @@ def test_a_failure_is_told_once_and_quietly(calm: None, clocked: Any, opened: An
     page.route("**/pgbus/", lambda route: route.fulfill(status=500, body="no"))
     turn(page, clocked)
     page.wait_for_function("() => document.querySelector('.pgbus-refresh [role=status]').textContent !== ''")
-    assert said.inner_text().startswith("It could not be refreshed")
+    assert said.inner_text().startswith("The page could not be refreshed")
     assert page.locator(CARD).inner_text() == "0"
     keep(page, "overview-failed")
     page.unroute("**/pgbus/")
@@ -242,7 +242,7 @@ def test_an_answer_that_never_comes_is_given_up_and_told(calm: None, clocked: An
         clocked.run_for(5_000)
     clocked.run_for(20_000)
     at_rest(page)
-    assert page.locator(".pgbus-refresh [role=status]").inner_text().startswith("It could not be refreshed")
+    assert page.locator(".pgbus-refresh [role=status]").inner_text().startswith("The page could not be refreshed")
     page.unroute("**/pgbus/")
     turn(page, clocked)
     assert page.locator(".pgbus-refresh [role=status]").inner_text() == ""

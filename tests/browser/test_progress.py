@@ -113,7 +113,7 @@ def test_jobs_of_several_states_are_chosen_and_decided_about_without_a_mouse(sho
     page.keyboard.press("Enter")
     page.wait_for_selector(".pgbus-confirm")
     keep(page, "confirm-mixed")
-    assert "1 of the chosen jobs is in no state for this" in page.content()
+    assert "1 of the selected jobs is left unchanged" in page.content()
     reach(page, ".pgbus-choice input[type=submit]")
     page.keyboard.press("Enter")
     page.wait_for_selector(".messagelist")
