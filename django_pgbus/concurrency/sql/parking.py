@@ -1,106 +1,6 @@
-"""
-The statements of the limits, with the rows each locks.
-
-Who waits for whom: a promotion skips a semaphore that somebody has locked, and that one looks again after its commit. An
-enqueue that must decide at once (`discard`, `raise`) waits for the semaphore, and holds it until its transaction ends.
-Settling deletes its own slot and waits for a beat or a pick-up on that row at most. A statement that takes a slot away
-repeats in its own WHERE what it saw on the slot's row; pick-up changes that row, so one of the two sees the other.
-
-`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
-"""
+"""Statements that park jobs, and that find, promote and discard parked jobs."""
 
 from django_pgbus.postgres import Statement
-
-# --- semaphores ---------------------------------------------------------------------------------------
-
-MISSING = Statement(
-    sql="""
-    SELECT wanted.key
-    FROM unnest(%(keys)s::text[]) AS wanted (key)
-    WHERE NOT EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0)
-    ORDER BY wanted.key
-    """
-)
-
-# A row that another transaction has inserted and not committed cannot be skipped, so its creator holds this first.
-# Only for the first keys of a transaction, counted in a setting that a rollback takes back with the locks: tens of
-# thousands would use up the server's locks. For the others the insert itself waits.
-WAIT_TO_CREATE = Statement(
-    sql="""
-    WITH before AS MATERIALIZED (
-        SELECT coalesce(nullif(current_setting('pgbus.announced', true), ''), '0')::int AS announced
-    )
-    SELECT pg_advisory_xact_lock(hashtextextended(missing.key, 20618)),
-           set_config('pgbus.announced', missing.announced::text, true)
-    FROM (
-        SELECT wanted.key, before.announced + wanted.nth AS announced
-        FROM before
-        CROSS JOIN unnest(%(keys)s::text[]) WITH ORDINALITY AS wanted (key, nth)
-        WHERE before.announced + wanted.nth <= %(most)s::int
-        ORDER BY wanted.key
-        OFFSET 0
-    ) AS missing
-    """
-)
-
-# With `patience` the insert that follows waits no longer for a creator who holds no such lock.
-TRY_TO_CREATE = Statement(
-    sql="""
-    SELECT missing.key, set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
-    FROM (
-        SELECT wanted.key
-        FROM unnest(%(keys)s::text[]) AS wanted (key)
-        ORDER BY wanted.key
-        OFFSET 0
-    ) AS missing
-    WHERE pg_try_advisory_xact_lock(hashtextextended(missing.key, 20618))
-    """
-)
-
-CREATE = Statement(
-    sql="""
-    INSERT INTO pgbus_semaphores (key, name, capacity)
-    SELECT wanted.key, wanted.name, wanted.capacity
-    FROM unnest(%(keys)s::text[], %(names)s::text[], %(capacities)s::int[]) AS wanted (key, name, capacity)
-    ORDER BY wanted.key
-    ON CONFLICT (key) DO NOTHING
-    """
-)
-
-LOCK = Statement(
-    sql="""
-    SELECT semaphore.key, semaphore.capacity
-    FROM pgbus_semaphores AS semaphore
-    WHERE semaphore.key = ANY (%(keys)s::text[])
-    ORDER BY semaphore.key
-    FOR UPDATE
-    """,
-    locks=("semaphores",),
-)
-
-LOCK_FREE = Statement(
-    sql="""
-    SELECT semaphore.key, semaphore.capacity
-    FROM pgbus_semaphores AS semaphore
-    WHERE semaphore.key = ANY (%(keys)s::text[])
-    ORDER BY semaphore.key
-    FOR UPDATE SKIP LOCKED
-    """,
-    locks=("semaphores",),
-)
-
-SET_CAPACITY = Statement(
-    sql="""
-    UPDATE pgbus_semaphores AS semaphore
-    SET capacity = (%(capacities)s::int[])[array_position(%(keys)s::text[], semaphore.key)]
-    WHERE semaphore.key = ANY (%(keys)s::text[])
-      AND semaphore.capacity <> (%(capacities)s::int[])[array_position(%(keys)s::text[], semaphore.key)]
-    """,
-    locks=("semaphores",),
-    again=("semaphores",),
-)
-
-# --- looking, without a lock --------------------------------------------------------------------------
 
 # The best candidate of each key and how many slots are held. A queue that is paused is passed over. `due_at` is NULL
 # for all of them; it is named because the index is sorted by it.
@@ -162,16 +62,6 @@ WAITED_FOR = Statement(
     FROM waited
     ORDER BY waited.key
     LIMIT %(limit)s::int
-    """
-)
-
-# --- under the lock, each with a snapshot of its own --------------------------------------------------
-
-HELD = Statement(
-    sql="""
-    SELECT slot.key, slot.ordinal
-    FROM pgbus_semaphore_slots AS slot
-    WHERE slot.key = ANY (%(keys)s::text[])
     """
 )
 
@@ -251,8 +141,6 @@ PROMOTE = Statement(
     """,
     locks=("blocked_executions",),
 )
-
-# --- parking ------------------------------------------------------------------------------------------
 
 # A delivery that does not run now, no attempt counted. One whose discard was requested is settled instead, and so is
 # one that is to be dropped (`dropped` says why).
@@ -380,8 +268,6 @@ FIND_DUE_QUEUES = Statement(
     """
 )
 
-# --- who waits for a uniqueness key -------------------------------------------------------------------
-
 HAS_WAITERS = Statement(
     sql="""
     SELECT wanted.key
@@ -433,202 +319,6 @@ POINT_TO_SEMAPHORE = Statement(
       AND blocked.semaphore IS NOT NULL
     """,
     locks=("blocked_executions",),
-)
-
-# --- slots --------------------------------------------------------------------------------------------
-
-# At pick-up: the slots that are there, with their lease started. What is missing here must not run.
-START_LEASES = Statement(
-    sql="""
-    WITH mine AS (
-        SELECT slot.message_id
-        FROM pgbus_semaphore_slots AS slot
-        WHERE slot.message_id = ANY (%(ids)s::bigint[])
-        ORDER BY slot.message_id
-        FOR UPDATE OF slot
-    )
-    UPDATE pgbus_semaphore_slots AS slot
-    SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
-    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    RETURNING slot.message_id
-    """,
-    locks=("semaphore_slots",),
-)
-
-# With each beat, for the messages whose lease it has just renewed; waits for nobody.
-RENEW = Statement(
-    sql="""
-    WITH mine AS (
-        SELECT slot.message_id
-        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
-             AS held (id, delivery, claimed_at)
-        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
-        JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
-        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
-          AND message.leased_until > statement_timestamp()
-          AND num_nonnulls(slot.leased_until) = 1 -- IS NOT NULL would offer the index of all that are leased
-        FOR NO KEY UPDATE OF slot SKIP LOCKED
-    )
-    UPDATE pgbus_semaphore_slots AS slot
-    SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
-    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    """,
-    locks=("semaphore_slots",),
-)
-
-# Its message waits again, for its next attempt or a worker: waiting is not silence.
-STOP_LEASES = Statement(
-    sql="""
-    WITH mine AS (
-        SELECT slot.message_id
-        FROM pgbus_semaphore_slots AS slot
-        WHERE slot.message_id = ANY (%(ids)s::bigint[])
-        ORDER BY slot.message_id
-        FOR UPDATE OF slot
-    )
-    UPDATE pgbus_semaphore_slots AS slot
-    SET leased_until = NULL
-    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    """,
-    locks=("semaphore_slots",),
-    again=("semaphore_slots",),
-)
-
-# Of messages that are settled or parked; needs no semaphore.
-FREE = Statement(
-    sql="""
-    WITH mine AS (
-        SELECT slot.message_id
-        FROM pgbus_semaphore_slots AS slot
-        WHERE slot.message_id = ANY (%(ids)s::bigint[])
-        ORDER BY slot.message_id
-        FOR UPDATE OF slot
-    )
-    DELETE FROM pgbus_semaphore_slots AS slot
-    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    RETURNING slot.key
-    """,
-    locks=("semaphore_slots",),
-    again=("semaphore_slots",),
-)
-
-# Taken away as they were seen. The message was locked before, or has no lease to be locked; a pick-up or a beat in
-# between has changed the lease, and the slot stays.
-FREE_SEEN = Statement(
-    sql="""
-    WITH mine AS (
-        SELECT slot.message_id
-        FROM pgbus_semaphore_slots AS slot
-        JOIN unnest(%(ids)s::bigint[], %(leases)s::timestamptz[]) AS seen (message_id, leased_until)
-          ON seen.message_id = slot.message_id
-        WHERE slot.leased_until IS NOT DISTINCT FROM seen.leased_until
-          AND slot.message_id = ANY (%(ids)s::bigint[])
-          AND NOT EXISTS (
-              SELECT 1
-              FROM pgbus_messages AS message
-              WHERE message.id = slot.message_id
-                AND message.leased_until IS NOT NULL
-              OFFSET 0
-          )
-        ORDER BY slot.message_id
-        FOR UPDATE OF slot
-    )
-    DELETE FROM pgbus_semaphore_slots AS slot
-    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    RETURNING slot.message_id, slot.key
-    """,
-    locks=("semaphore_slots",),
-)
-
-# A running holder that has not been heard of for its duration: presumed dead.
-SILENT = Statement(
-    sql="""
-    SELECT slot.message_id, slot.leased_until::text AS leased_until
-    FROM pgbus_semaphore_slots AS slot
-    WHERE slot.leased_until < statement_timestamp()
-      AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
-    ORDER BY slot.leased_until
-    LIMIT %(limit)s::int
-    """
-)
-
-OF_KEY = Statement(
-    sql="""
-    SELECT slot.message_id, slot.leased_until::text AS leased_until
-    FROM pgbus_semaphore_slots AS slot
-    WHERE slot.key = %(key)s::text
-    ORDER BY slot.message_id + 0 -- in no index, or all slots would be read by theirs
-    LIMIT %(limit)s::int
-    """
-)
-
-# One snapshot sees a message in exactly one place, or in none.
-UNOWNED = Statement(
-    sql="""
-    SELECT looked.message_id, looked.leased_until::text AS leased_until,
-           NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
-           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
-           AS unowned
-    FROM (
-        SELECT slot.message_id, slot.leased_until
-        FROM pgbus_semaphore_slots AS slot
-        WHERE slot.message_id > %(after)s::bigint
-        ORDER BY slot.message_id
-        LIMIT %(limit)s::int
-    ) AS looked
-    ORDER BY looked.message_id
-    """
-)
-
-LOCK_UNOWNED = Statement(
-    sql="""
-    SELECT slot.message_id
-    FROM pgbus_semaphore_slots AS slot
-    WHERE slot.message_id = ANY (%(ids)s::bigint[])
-    ORDER BY slot.message_id
-    FOR UPDATE SKIP LOCKED
-    """,
-    locks=("semaphore_slots",),
-)
-
-REAP = Statement(
-    sql="""
-    DELETE FROM pgbus_semaphore_slots AS slot
-    WHERE slot.message_id = ANY (%(ids)s::bigint[])
-      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)
-      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = slot.message_id OFFSET 0)
-    RETURNING slot.key
-    """,
-    locks=("semaphore_slots",),
-)
-
-# --- retention and a person's decisions ---------------------------------------------------------------
-
-UNUSED = Statement(
-    sql="""
-    SELECT semaphore.key
-    FROM pgbus_semaphores AS semaphore
-    WHERE semaphore.key > %(after)s::text
-      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
-    ORDER BY semaphore.key
-    LIMIT %(limit)s::int
-    """
-)
-
-FORGET = Statement(
-    sql="""
-    DELETE FROM pgbus_semaphores AS semaphore
-    WHERE semaphore.key = ANY (%(keys)s::text[])
-      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
-      AND NOT EXISTS (
-          SELECT 1
-          FROM pgbus_blocked_executions AS blocked
-          WHERE blocked.waits_for = 'semaphore'
-            AND blocked.key = semaphore.key
-          OFFSET 0
-      )
-    """,
-    locks=("semaphores",),
 )
 
 # Up to the highest id that was shown, and what was parked by then: what came since is not what was decided about.

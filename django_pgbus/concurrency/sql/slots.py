@@ -1,0 +1,176 @@
+"""Statements that read, lease and free concurrency slots."""
+
+from django_pgbus.postgres import Statement
+
+HELD = Statement(
+    sql="""
+    SELECT slot.key, slot.ordinal
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.key = ANY (%(keys)s::text[])
+    """
+)
+
+# At pick-up: the slots that are there, with their lease started. What is missing here must not run.
+START_LEASES = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    UPDATE pgbus_semaphore_slots AS slot
+    SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    RETURNING slot.message_id
+    """,
+    locks=("semaphore_slots",),
+)
+
+# With each beat, for the messages whose lease it has just renewed; waits for nobody.
+RENEW = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at)
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
+        JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
+        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+          AND message.leased_until > statement_timestamp()
+          AND num_nonnulls(slot.leased_until) = 1 -- IS NOT NULL would offer the index of all that are leased
+        FOR NO KEY UPDATE OF slot SKIP LOCKED
+    )
+    UPDATE pgbus_semaphore_slots AS slot
+    SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    """,
+    locks=("semaphore_slots",),
+)
+
+# Its message waits again, for its next attempt or a worker: waiting is not silence.
+STOP_LEASES = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    UPDATE pgbus_semaphore_slots AS slot
+    SET leased_until = NULL
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    """,
+    locks=("semaphore_slots",),
+    again=("semaphore_slots",),
+)
+
+# Of messages that are settled or parked; needs no semaphore.
+FREE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    DELETE FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    RETURNING slot.key
+    """,
+    locks=("semaphore_slots",),
+    again=("semaphore_slots",),
+)
+
+# Taken away as they were seen. The message was locked before, or has no lease to be locked; a pick-up or a beat in
+# between has changed the lease, and the slot stays.
+FREE_SEEN = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        JOIN unnest(%(ids)s::bigint[], %(leases)s::timestamptz[]) AS seen (message_id, leased_until)
+          ON seen.message_id = slot.message_id
+        WHERE slot.leased_until IS NOT DISTINCT FROM seen.leased_until
+          AND slot.message_id = ANY (%(ids)s::bigint[])
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS message
+              WHERE message.id = slot.message_id
+                AND message.leased_until IS NOT NULL
+              OFFSET 0
+          )
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    DELETE FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    RETURNING slot.message_id, slot.key
+    """,
+    locks=("semaphore_slots",),
+)
+
+# A running holder that has not been heard of for its duration: presumed dead.
+SILENT = Statement(
+    sql="""
+    SELECT slot.message_id, slot.leased_until::text AS leased_until
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.leased_until < statement_timestamp()
+      AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+    ORDER BY slot.leased_until
+    LIMIT %(limit)s::int
+    """
+)
+
+OF_KEY = Statement(
+    sql="""
+    SELECT slot.message_id, slot.leased_until::text AS leased_until
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.key = %(key)s::text
+    ORDER BY slot.message_id + 0 -- in no index, or all slots would be read by theirs
+    LIMIT %(limit)s::int
+    """
+)
+
+# One snapshot sees a message in exactly one place, or in none.
+UNOWNED = Statement(
+    sql="""
+    SELECT looked.message_id, looked.leased_until::text AS leased_until,
+           NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
+           AS unowned
+    FROM (
+        SELECT slot.message_id, slot.leased_until
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id > %(after)s::bigint
+        ORDER BY slot.message_id
+        LIMIT %(limit)s::int
+    ) AS looked
+    ORDER BY looked.message_id
+    """
+)
+
+LOCK_UNOWNED = Statement(
+    sql="""
+    SELECT slot.message_id
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (%(ids)s::bigint[])
+    ORDER BY slot.message_id
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("semaphore_slots",),
+)
+
+REAP = Statement(
+    sql="""
+    DELETE FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (%(ids)s::bigint[])
+      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = slot.message_id OFFSET 0)
+    RETURNING slot.key
+    """,
+    locks=("semaphore_slots",),
+)
