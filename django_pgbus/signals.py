@@ -95,6 +95,7 @@ schedule_failed = (
     Signal()
 )  # name, task (path), count (schedules with this error), traceback, exc_info: it keeps its slot
 schedule_paused = Signal()  # name, paused (False: resumed), by; sent by the process that pauses or resumes
+schedule_replaced = Signal()  # name, task (its old path): a schedule in code replaced the run-time schedule of its name
 schedule_not_discovered = (
     Signal()
 )  # name: its module was first imported after the worker had started, so it does not fire

@@ -38,6 +38,13 @@ def _schedule_paused(*, name: str, paused: bool, by: str, **kwargs: Any) -> None
     logger.info("Schedule %s was %s by %s.", name, "paused" if paused else "resumed", by or "code")
 
 
+@line(signals.schedule_replaced)
+def _schedule_replaced(*, name: str, task: str, **kwargs: Any) -> None:
+    logger.warning(
+        "@recurring replaced the run-time schedule %s, which ran %s, because it has the same name.", name, task
+    )
+
+
 @line(signals.schedule_not_discovered)
 def _schedule_not_discovered(*, name: str, **kwargs: Any) -> None:
     logger.warning(

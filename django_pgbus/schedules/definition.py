@@ -88,6 +88,10 @@ def check_actor(by: object) -> None:
 
 def check_task(task: object) -> None:
     """Raise InvalidSchedule unless this is a task that can be scheduled."""
+    if isinstance(task, str):
+        raise InvalidSchedule(
+            "Expected a task, got a string. Import the task and pass it instead of its path.", field="task"
+        )
     if not isinstance(task, Task):
         raise InvalidSchedule(
             f"Expected a task, got {type(task).__name__}. Decorate the function with @task, below @recurring.",

@@ -87,6 +87,8 @@ class CodeVersion:
         else:
             declared_by = [self.fingerprint]
         store.update(row, definition, declared_by, restart=self._was_removed_on_purpose(row))
+        if row.declared_by is None:
+            signals.schedule_replaced.send_robust(sender=None, name=row.name, task=row.definition.target.path)
 
     def _was_removed_on_purpose(self, row: StoredSchedule) -> bool:
         """Return False if only its workers were down, as between two runs of `runworker --burst`."""

@@ -26,6 +26,7 @@ from django_pgbus.schedules.definition import (
     encode_arguments,
 )
 from django_pgbus.schedules.missed import Missed
+from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
@@ -44,8 +45,8 @@ class Scheduled:
 def schedule(
     name: str,
     task: AnyTask,
-    *,
     cron: str | None = None,
+    *,
     every: timedelta | float | None = None,
     timezone: str | tzinfo | None = None,
     args: Sequence[Any] = (),
@@ -67,6 +68,8 @@ def schedule(
     name. Locks: schedules, unless nothing changes.
     """
     check_name(name)
+    if name in registry.declarations:  # No worker may have stored it yet.
+        raise _declared_in_code(name)
     check_task(task)
     check_policies(missed, max_missed, overlap)
     definition = Definition(
@@ -155,9 +158,9 @@ def run_schedule(name: str) -> AnyTaskResult:
     return outcome
 
 
-async def aschedule(name: str, task: AnyTask, **options: Any) -> Scheduled:
+async def aschedule(name: str, task: AnyTask, cron: str | None = None, **options: Any) -> Scheduled:
     """See schedule()."""
-    return await sync_to_async(schedule)(name, task, **options)
+    return await sync_to_async(schedule)(name, task, cron, **options)
 
 
 async def aunschedule(name: str) -> bool:
@@ -190,7 +193,10 @@ def _lock_existing(name: str) -> StoredSchedule:
 
 def _refuse_if_in_code(stored: StoredSchedule) -> None:
     if stored.is_in_code:
-        raise InvalidSchedule(
-            f"The schedule {stored.name!r} is declared with @recurring. Change it in the code, or pause it.",
-            field="name",
-        )
+        raise _declared_in_code(stored.name)
+
+
+def _declared_in_code(name: str) -> InvalidSchedule:
+    return InvalidSchedule(
+        f"The schedule {name!r} is declared with @recurring. Change it in the code, or pause it.", field="name"
+    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta, tzinfo
@@ -20,6 +21,10 @@ from django_pgbus.tasks.compat import AnyTask, Task
 T = TypeVar("T", bound=AnyTask)
 
 MODULES: Final = ("tasks", "schedules")  # Workers import these from each installed app.
+UNNAMED: Final = (
+    "{task} has several schedules without a name. Their default names depend on the order of the decorators, so a pause "
+    "could pass from one to another when you edit them. Give each @recurring a name=."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,8 +95,11 @@ def recurring(
             overlap=overlap,
         )
         options = (task.backend, task.queue_name, task.priority)
-        for candidate in _default_names(unnamed) if name is None else [name]:
+        candidates = _default_names(unnamed) if name is None else [name]
+        for candidate in candidates:
             if registry.add(Declaration(replace(unnamed, name=candidate), task, options)):
+                if candidate != candidates[0]:
+                    warnings.warn(UNNAMED.format(task=task.module_path), stacklevel=2)
                 return task
         raise InvalidSchedule(
             f"Two different schedules are named {candidate!r}. Give each its own name=.", field="name"

@@ -30,6 +30,13 @@ ALIASES: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
+FIELD_VALUES: Final = {  # by cronsim's name for the field
+    "minute": "0 to 59",
+    "hour": "0 to 23",
+    "day-of-month": "1 to 31 or L, and a day that the month has",
+    "month": "1 to 12 or JAN to DEC",
+    "day-of-week": "0 to 7 or SUN to SAT",
+}
 FIELD_SIZES: Final = {"minute": 60, "hour": 24, "day of month": 31, "month": 12, "day of week": 7}
 
 
@@ -146,7 +153,8 @@ def _cron_problem(expression: str) -> str | None:
     try:
         next(CronSim(expression, datetime.now(UTC)))
     except CronSimError as error:
-        return f"{str(error).lower()}. Check that the value is in range and that the date exists."
+        expected = FIELD_VALUES.get(str(error).removeprefix("Bad "), "valid values")
+        return f"{str(error).lower()}. Expected {expected}. A range must ascend: write 22-23,0-2 instead of 22-2."
     except StopIteration:
         return "no date matches it."
     return None

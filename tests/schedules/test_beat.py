@@ -184,6 +184,13 @@ def test_a_second_import_keeps_pauses_and_policies(tables):
     assert (changed.paused_at is not None, same.paused_at is not None) == (True, False)
 
 
+def test_an_import_does_not_replace_the_schedule_of_another_task(tables):
+    periodic("taken")
+    schedule("taken", login, every=300, args=["token"])
+    run("--apply")
+    assert Schedule.objects.get().task == login.module_path
+
+
 def test_a_failed_import_stores_nothing(tables, monkeypatch):
     periodic("a")
     periodic("b", enabled=False)

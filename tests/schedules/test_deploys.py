@@ -62,14 +62,15 @@ def job_function():
 
 class TestDecorator:
     def test_task_can_have_several_schedules(self):
-        assert recurring(every=HOUR, args=["a"])(recurring(every=HOUR, args=["b"])(plain)) is plain
+        with pytest.warns(UserWarning, match="name="):
+            assert recurring(every=HOUR, args=["a"])(recurring(every=HOUR, args=["b"])(plain)) is plain
         assert fired(start_with_registry(), 1) == ["a", "b"]
         assert plain.module_path in registry.declarations
 
     def test_importing_a_module_again_adds_nothing(self):
         for _ in range(2):
             recurring(every=HOUR)(plain)
-            recurring("@daily")(plain)
+            recurring("@daily", name="daily")(plain)
         assert len(registry.definitions()) == 2
 
     def test_options_of_using_apply(self):
@@ -181,6 +182,7 @@ def test_schedule_that_returns_long_after_its_removal_starts_afresh(clock, remov
 
 def test_schedule_in_code_cannot_be_changed_at_run_time_until_it_is_removed():
     version = start(one="code")
+    registry.declarations.clear()  # The caller is a process that has not imported the declaration.
     with pytest.raises(InvalidSchedule):
         schedule("one", plain, every=HOUR, args=["code"])
     with pytest.raises(InvalidSchedule):
@@ -189,6 +191,21 @@ def test_schedule_in_code_cannot_be_changed_at_run_time_until_it_is_removed():
     sweeps.mark_removed()
     schedule("one", plain, every=HOUR, args=["run time"])
     assert fired(start(), 1) == ["run time"]
+
+
+def test_name_in_this_code_is_refused_before_a_worker_has_stored_it(monkeypatch):
+    monkeypatch.setattr(registry, "declarations", {})
+    recurring(every=HOUR, name="one")(plain)
+    with pytest.raises(InvalidSchedule):
+        schedule("one", plain, "@daily")
+
+
+def test_replacing_a_run_time_schedule_is_logged(caplog):
+    schedule("one", plain, "@hourly", args=["run time"])
+    assert fired(start(one="code"), 1) == ["code"]
+    assert [record.pgbus["signal"] for record in caplog.records if record.levelname == "WARNING"] == [
+        "schedule_replaced"
+    ]
 
 
 def test_renewing_a_version_takes_one_statement(django_assert_num_queries):

@@ -54,7 +54,7 @@ class Entry:
                 self.queue = None if queue == CELERY_DEFAULT_QUEUE else queue
             elif name in ("countdown", "eta"):
                 raise UntranslatableError(
-                    f"The option {name} delays each job. Remove it and move the schedule instead."
+                    f"The option {name} delays each job. Remove it and add the delay to the schedule's time."
                 )
             else:
                 self.notes.append(

@@ -108,7 +108,8 @@ def _task(entry: Entry, path: str) -> AnyTask:
     try:
         found = imported(path, "task")
     except Exception as error:  # Importing runs the project's code.
-        raise UntranslatableError(f"Cannot import {path!r} ({error}). If the name is not a path, {advice}") from error
+        cause = str(error).rstrip(".")
+        raise UntranslatableError(f"No task was found: {cause}. If the name is not a path, {advice}") from error
     if not isinstance(found, Task):
         kind = "still a Celery task" if hasattr(found, "apply_async") else f"a {type(found).__name__}, not a task"
         raise UntranslatableError(f"{path} is {kind}. Decorate it with django_pgbus.task, or {advice}")
@@ -121,8 +122,11 @@ def _compared(step: Step, stored: store.StoredSchedule | None) -> Step:
         return step
     if stored.is_in_code:
         return _name_in_code(step.entry)
-    # Beat has no such policies, so keep what was chosen after an earlier import.
     old = stored.definition
+    if old.target.path != step.definition.target.path and stored.declared_by is None:
+        reason = f"A schedule of this name already runs {old.target.path}. Rename the entry, or delete that schedule."
+        return Step(entry=step.entry, action="refuse", reason=reason)
+    # Beat has no such policies, so keep what was chosen after an earlier import.
     new = replace(step.definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
     return replace(step, definition=new, action="leave" if new == old and stored.declared_by is None else "update")
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from django_pgbus.schedules.beat.plan import Action, Step
 from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules.registry import MODULES
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.masking import masked
 
@@ -57,6 +58,8 @@ def as_code(steps: Sequence[Step]) -> Iterator[str]:
             yield _printable(f"# {LABELS[step.action][0]} {entry.name!r}: {step.reason}")
         else:
             yield f"# Above the @task of {definition.target.path}:"
+            if not set(MODULES) & set(definition.target.path.split(".")[:-1]):
+                yield "# Workers only discover it if an installed app's tasks.py or schedules.py imports that module."
             yield from (f"# {note}" for note in entry.notes)
             if definition.target.queue:
                 yield f"# Beat used the queue {definition.target.queue!r}. Set @task(queue_name=...) to keep it."
