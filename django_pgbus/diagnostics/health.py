@@ -93,7 +93,9 @@ def verdict() -> Verdict:
     if alarms is not None:
         found += _of_streams(alarms.refusing, alarms.paused, alarms.dead)
     if oldest is not None and oldest > problems.HELD_LONG:
-        found.append(_degraded(f"A transaction has been open for {age(oldest)}: it keeps vacuum from cleaning up."))
+        found.append(
+            _degraded(f"A transaction has been open for {age(oldest)} and prevents vacuum from removing dead rows.")
+        )
     worst = [reason.text for reason in found if reason.status is Status.STALLED]
     others = [reason.text for reason in found if reason.status is Status.DEGRADED]
     return Verdict(
@@ -136,17 +138,18 @@ def _look(found: list[Reason], subject: str, look: Callable[[], T]) -> T | None:
     except DatabaseError as error:
         if is_connection_loss(error):
             raise
-        found.append(_degraded(f"{subject} could not be looked at ({type(error).__name__})."))
+        found.append(_degraded(f"{subject} could not be read ({type(error).__name__})."))
         return None
 
 
 def _of_workers(workers: Sequence[WorkerStats]) -> Reasons:
     if silent := problems.silent(workers):
         since = age(min(worker.silent_for for worker in silent))
-        yield _degraded(f"{many(len(silent), 'worker')} fell silent, the last one {since} ago: {_names(silent)}.")
+        count = many(len(silent), "worker is", "workers are")
+        yield _degraded(f"{count} unresponsive (last heartbeat {since} ago): {_names(silent)}.")
     if deaf := problems.deaf(workers):
-        hears = "hears no notifications and only polls" if len(deaf) == 1 else "hear no notifications and only poll"
-        yield _degraded(f"{many(len(deaf), 'worker')} {hears}: {_names(deaf)}.")
+        count = many(len(deaf), "worker is", "workers are")
+        yield _degraded(f"{count} not receiving notifications (polling only): {_names(deaf)}.")
     taking = [worker for worker in workers if worker.takes_jobs]
     if taking and not any(worker.dispatcher for worker in workers):
         yield _degraded("No worker is the dispatcher: sweeps and repairs wait until one is elected.")
@@ -155,7 +158,7 @@ def _of_workers(workers: Sequence[WorkerStats]) -> Reasons:
 def _of_queues(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Reasons:
     totals = queue_stats.totals(queues)
     if dead := totals.dead:
-        yield _degraded(f"{many(dead, 'dead letter')} {'waits' if dead == Count(1) else 'wait'} for a person.")
+        yield _degraded(f"{many(dead, 'dead letter')} {'needs' if dead == Count(1) else 'need'} attention.")
     for queue in problems.held_up(queues):
         by = f" by {queue.paused_by}" if queue.paused_by else ""
         yield _degraded(f"Queue {queue.name} is paused{by}: {_what_waits(queue)}.")
@@ -163,10 +166,10 @@ def _of_queues(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> 
     if problems.nobody(workers):
         if waiting:
             names = _listed([queue.name for queue in waiting])
-            for_how_long = "" if totals.oldest_ready is None else f", the oldest for {age(totals.oldest_ready)}"
-            yield _stalled(f"No worker takes jobs, and work waits in {names}{for_how_long}.")
+            for_how_long = "" if totals.oldest_ready is None else f" (the oldest for {age(totals.oldest_ready)})"
+            yield _stalled(f"No running worker serves any queue, and jobs are waiting in {names}{for_how_long}.")
         else:
-            yield _degraded("No worker takes jobs: whatever is enqueued waits.")
+            yield _degraded("No running worker serves any queue. Enqueued jobs will not run.")
         return
     unserved = {queue.name for queue in problems.unserved(waiting, workers)}
     for queue in waiting:
@@ -180,13 +183,13 @@ def _of_queue(queue: QueueStats, serving: Sequence[WorkerStats]) -> Reasons:
     waits = queue.oldest_ready or 0.0
     if _is_overdue(queue):
         yield _stalled(
-            f"Queue {queue.name}: delayed jobs are overdue by {age(-(queue.next_due or 0.0))}, and nobody moves them into "
-            "the line."
+            f"Queue {queue.name}: delayed jobs are overdue by {age(-(queue.next_due or 0.0))}, and no worker is "
+            "moving them to the queue."
         )
     if not queue.ready or waits < UNTOUCHED:
         return
     if not queue.running and not any(worker.running for worker in serving):
-        yield _stalled(f"Queue {queue.name}: {_what_waits(queue)}, and the workers that serve it run nothing.")
+        yield _stalled(f"Queue {queue.name}: {_what_waits(queue)}, but its workers are idle.")
     elif waits > BEHIND:
         yield _degraded(f"Queue {queue.name} is behind: {_what_waits(queue)}.")
 
@@ -201,12 +204,14 @@ def _of_subscriptions(subscribed: set[str], queues: Sequence[QueueStats], worker
 
 def _of_streams(refusing: Sequence[str], paused: Sequence[str], dead: Count) -> Reasons:
     if refusing:
-        yield _degraded(f"A cursor does not fit its log, so a consumer group refuses to work: {_listed(refusing)}.")
+        yield _degraded(
+            f"A consumer group is halted because its cursor does not match the stream: {_listed(refusing)}."
+        )
     if paused:
         yield _degraded(f"{many(len(paused), 'consumer group')} paused: {_listed(paused)}.")
     if dead:
-        waits = "waits" if dead == Count(1) else "wait"
-        yield _degraded(f"{many(dead, 'dead letter')} of streams {waits} for a person.")
+        needs = "needs" if dead == Count(1) else "need"
+        yield _degraded(f"{many(dead, 'dead letter')} in streams {needs} attention.")
 
 
 def _is_overdue(queue: QueueStats) -> bool:
@@ -215,9 +220,9 @@ def _is_overdue(queue: QueueStats) -> bool:
 
 def _what_waits(queue: QueueStats) -> str:
     if not queue.ready:
-        return f"{many(queue.delayed, 'delayed job')} there"
+        return f"{many(queue.delayed, 'delayed job')} waiting"
     oldest = "" if queue.oldest_ready is None else f", the oldest for {age(queue.oldest_ready)}"
-    return f"{many(queue.ready, 'ready job')} there{oldest}"
+    return f"{many(queue.ready, 'ready job')} waiting{oldest}"
 
 
 def _names(workers: Sequence[WorkerStats]) -> str:

@@ -91,39 +91,45 @@ def situation() -> Situation:
     return Situation(pauses=queue_stats.pauses(), workers=stats.workers())
 
 
-SILENT: Final = _("Its worker %(worker)s fell silent. The job goes back into the line and runs again.")
+SILENT: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
 SILENT_UNSERVED: Final = _(
-    "Its worker %(worker)s fell silent, and no other serves queue %(queue)s. The job runs again as soon as one does."
+    "Worker %(worker)s stopped responding, and no other worker serves queue %(queue)s. The job will run again "
+    "as soon as one does."
 )
-SILENT_DISCARDED: Final = _("Its worker %(worker)s fell silent. The job is discarded and does not run again.")
-TOLD: Final = _("It runs on %(worker)s, which is told with its next beat. If it succeeds before, it counts as done.")
-RUNS: Final = _("It runs on %(worker)s.")
-PAUSED: Final = _("Queue %(queue)s is paused: no worker takes anything from it until it is resumed.")
+SILENT_DISCARDED: Final = _("Worker %(worker)s stopped responding. The job will be discarded and will not run again.")
+TOLD: Final = _(
+    "Discard requested. Worker %(worker)s will be notified at its next heartbeat; if the job succeeds first, "
+    "it counts as succeeded."
+)
+RUNS: Final = _("The job is running on worker %(worker)s.")
+PAUSED: Final = _("Queue %(queue)s is paused. Workers will not claim its jobs until it is resumed.")
 NOBODY: Final = _("No worker is running.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
-ALONE: Final = _("The next free worker takes it, alone: the process that ran it before ended or fell silent.")
-NEXT: Final = _("The next free worker takes it when its turn comes.")
-SCHEDULED: Final = _("It was enqueued for a later time.")
-RETRY: Final = _("Its last attempt failed; it is tried again at the time it is due.")
-SNOOZED: Final = _("It asked to be run later, at no cost of an attempt.")
+ALONE: Final = _("The process running this job exited or stopped responding. The job will be rerun in isolation.")
+NEXT: Final = _("The job is waiting for the next free worker.")
+SCHEDULED: Final = _("The job is scheduled for a later time.")
+RETRY: Final = _("The last attempt failed. The job will be retried when it is due.")
+SNOOZED: Final = _("The job asked to run later. Snoozing does not count as an attempt.")
 OWNED: Final = _(
-    "An earlier delivery of this event may still run the handler. It waits until that one's lease has ended, at no cost of "
-    "an attempt."
+    "An earlier delivery of this event may still be running the handler. The job waits until that delivery's "
+    "lease expires, which does not count as an attempt."
 )
-OVERDUE: Final = _("It is due, and no running worker moves it into the line.")
-DUE: Final = _("It is due and moves into the line now.")
+OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
+DUE: Final = _("The job is due and will be moved to its queue shortly.")
 
-PASSED_OVER: Final = _("Queue %(queue)s is paused: the job is passed over until it is resumed.")
-FOR_ITS_TIME: Final = _("It is parked until it is due; then it asks for what it needs to run.")
+PASSED_OVER: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
+FOR_ITS_TIME: Final = _("The job is parked until it is due. It will then request the slot or key that it needs.")
 FOR_A_SLOT: Final = _(
-    "As many jobs of its key as are allowed at once hold a slot. It is let in when one is free, best priority and oldest "
-    "first."
+    "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
+    "priority, oldest first."
 )
-FOR_A_KEY: Final = _("Another job that is running, or a batch, holds its key. It is let in when that one has ended.")
+FOR_A_KEY: Final = _(
+    "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
+)
 
 NO_CODE: Final = _(
-    "There is no code at its path: the task was renamed or removed, or is not deployed here yet. A worker that finds none "
-    "either counts each run as a failed attempt."
+    "The task cannot be imported. It was renamed or removed, or is not deployed on this server yet. If the "
+    "worker cannot import it either, each run counts as a failed attempt."
 )
 
 WHY_LATER: Final = {"scheduled": SCHEDULED, "retry": RETRY, "snoozed": SNOOZED, "owned": OWNED}
@@ -197,15 +203,15 @@ def parked(job: Blocked, now: Situation) -> Standing:
     if job.queue in now.pauses.queues:
         return Standing(kind=Kind.WAITING, state=_("queue paused"), reason=PASSED_OVER % {"queue": job.queue})
     if job.waits_for == "key":
-        return Standing(kind=Kind.WAITING, state=_("waits for its key"), reason=FOR_A_KEY)
-    return Standing(kind=Kind.WAITING, state=_("waits for a slot"), reason=FOR_A_SLOT)
+        return Standing(kind=Kind.WAITING, state=_("waiting for its key"), reason=FOR_A_KEY)
+    return Standing(kind=Kind.WAITING, state=_("waiting for a slot"), reason=FOR_A_SLOT)
 
 
 def with_code(standing: Standing, *, has_code: bool) -> Standing:
     """Return how a job stands, or, if it would run and cannot since nothing is found at its path, that."""
     if has_code or standing.kind is not Kind.READY:
         return standing
-    return replace(standing, kind=Kind.LOST, state=_("no code"), reason=NO_CODE)
+    return replace(standing, kind=Kind.LOST, state=_("task not found"), reason=NO_CODE)
 
 
 def start(queue: str, now: Situation) -> str:
@@ -219,7 +225,7 @@ def start(queue: str, now: Situation) -> str:
 
 def _silent(job: InLine, names: dict[str, str], now: Situation) -> Standing:
     """Return how a job stands whose worker holds it and does not beat any more."""
-    state = _("worker silent")
+    state = _("worker unresponsive")
     if job.discard_requested:
         return Standing(kind=Kind.LOST, state=state, reason=SILENT_DISCARDED % names)
     if not stats.serving(job.queue, now.workers):

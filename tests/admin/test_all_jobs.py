@@ -68,21 +68,24 @@ def test_each_says_why_it_waits(admin_client: Client) -> None:
     worker = rows.a_worker(queues="default,paused: 10")
     due = rows.now() + timedelta(hours=2)
     expected = {
-        rows.a_message().pk: ("ready", "The next free worker takes it when its turn comes."),
+        rows.a_message().pk: ("ready", "The job is waiting for the next free worker."),
         rows.a_message(queue="paused").pk: ("queue paused", "Queue paused is paused"),
         rows.a_message(queue="unserved").pk: ("no worker", "No running worker serves queue unserved."),
-        rows.a_message(task=rows.GONE).pk: ("no code", "Its code cannot be imported"),
-        rows.a_running(worker.id).pk: ("running", "It runs on shop-1."),
+        rows.a_message(task=rows.GONE).pk: ("task not found", "Its code cannot be imported"),
+        rows.a_running(worker.id).pk: ("running", "The job is running on worker shop-1."),
         rows.a_delayed(due_at=due).pk: ("scheduled", "Waits until "),
         rows.a_delayed(due_at=due, reason="retry", attempts=2, errors=[rows.error()]).pk: (
             "retrying",
             "Attempt 3 of 5 at ",
         ),
-        rows.a_delayed(due_at=due, reason="snoozed").pk: ("snoozed", "It asked to be run later"),
-        rows.a_delayed(due_at=rows.now() - SECOND, task=rows.GONE).pk: ("no code", "Its code cannot be imported"),
-        rows.a_parked("printer").pk: ("waits for a slot", "Parked for a slot of the key"),
-        rows.a_parked("order-17", waits_for="key").pk: ("waits for its key", "Waiting for the uniqueness key"),
-        rows.a_parked("printer", due_at=due).pk: ("not due yet", "It is parked until it is due"),
+        rows.a_delayed(due_at=due, reason="snoozed").pk: ("snoozed", "The job asked to run later"),
+        rows.a_delayed(due_at=rows.now() - SECOND, task=rows.GONE).pk: (
+            "task not found",
+            "Its code cannot be imported",
+        ),
+        rows.a_parked("printer").pk: ("waiting for a slot", "Parked for a slot of the key"),
+        rows.a_parked("order-17", waits_for="key").pk: ("waiting for its key", "Waiting for the uniqueness key"),
+        rows.a_parked("printer", due_at=due).pk: ("not due yet", "The job is parked until it is due"),
         rows.a_dead_letter().pk: ("dead", "no attempts left, after 5 attempts"),
     }
     listed = by_id(admin_client)

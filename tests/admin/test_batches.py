@@ -66,7 +66,7 @@ def a_member_everywhere(batch: Any) -> dict[str, Any]:
         "ready": rows.a_message(batch_id=batch.pk),
         "running": rows.a_running(batch_id=batch.pk),
         "scheduled": rows.a_delayed(batch_id=batch.pk),
-        "waits for a slot": rows.a_parked(batch_id=batch.pk),
+        "waiting for a slot": rows.a_parked(batch_id=batch.pk),
         "succeeded": rows.an_archived(batch_id=batch.pk),
         "dead": rows.a_dead_letter(batch_id=batch.pk),
     }
@@ -114,7 +114,7 @@ def test_an_empty_batch_is_done(admin_client: Client) -> None:
     batch = rows.a_finished_batch()
     assert stats.standing([batch.pk])[batch.pk].percent == 100
     assert '<progress max="1" value="1"' in page(admin_client, batch)
-    assert "It had no members." in page(admin_client, batch)
+    assert "The batch had no members." in page(admin_client, batch)
 
 
 def test_the_newest_stand_first_and_of_the_finished_what_ended_last(admin_client: Client) -> None:
@@ -189,7 +189,7 @@ def test_its_first_members_are_listed_with_how_they_stand(admin_client: Client) 
     shown = context(admin_client, batch)
     outstanding = {str(row["standing"].state): row["job"] for row in shown["outstanding"]["rows"]}
     assert outstanding == {state: str(members[state].pk) for state in outstanding}
-    assert set(outstanding) == {"ready", "running", "scheduled", "waits for a slot"}
+    assert set(outstanding) == {"ready", "running", "scheduled", "waiting for a slot"}
     (failed,) = shown["failed"]["rows"]
     assert failed["job"] == str(members["dead"].pk)
     assert "is not a date" in failed["error"]
@@ -203,7 +203,7 @@ def test_no_more_members_are_listed_than_fit_and_it_says_so(admin_client: Client
     for _ in range(50):
         rows.a_message(batch_id=batch.pk)
         rows.a_dead_letter(batch_id=batch.pk)
-    note = "Listed are the first 50 by ID; the numbers above lead to all of them."
+    note = "Only the first 50 by ID are shown. The counts above link to the full lists."
     assert note not in page(admin_client, batch)
     first = rows.a_delayed(batch_id=batch.pk, id=1)
     shown = context(admin_client, batch)
@@ -228,13 +228,13 @@ def test_failed_members_that_are_not_there_any_more_are_told_of(admin_client: Cl
     batch = rows.a_finished_batch(9, 3)
     rows.a_dead_letter(batch_id=batch.pk)
     text = page(admin_client, batch)
-    assert "3 of its 9 members failed." in text
-    assert "2 failed members are not among the dead letters: they were redriven, discarded or removed since." in text
-    assert "A redriven job does not count again." in text
+    assert "3 of 9 members failed." in text
+    assert "2 failed members are no longer dead letters because they were redriven, discarded or removed." in text
+    assert "A redriven job is not counted again." in text
     rows.a_dead_letter(batch_id=batch.pk)
-    assert "1 failed member is not among the dead letters: it was redriven" in page(admin_client, batch)
+    assert "1 failed member is no longer a dead letter because it was redriven" in page(admin_client, batch)
     rows.a_dead_letter(batch_id=batch.pk)
-    assert "not among the dead letters" not in page(admin_client, batch)
+    assert "redriven, discarded or removed" not in page(admin_client, batch)
 
 
 @pytest.mark.parametrize(
@@ -254,11 +254,11 @@ def test_failed_members_that_are_not_there_any_more_are_told_of(admin_client: Cl
         ),
         (
             {"total": 1, "succeeded": 1, "ended": True},
-            ["enqueued when it finished", "enqueued when it finished", "not enqueued: no member failed"],
+            ["enqueued when the batch finished", "enqueued when the batch finished", "not enqueued: no member failed"],
         ),
         (
             {"total": 1, "failed": 1, "ended": True},
-            ["enqueued when it finished", "not enqueued: a member failed", "enqueued when it finished"],
+            ["enqueued when the batch finished", "not enqueued: a member failed", "enqueued when the batch finished"],
         ),
     ],
 )
@@ -279,10 +279,10 @@ def test_what_a_batch_carries_is_shown(admin_client: Client) -> None:
     )
     assert "Orders of 30 November" in text
     assert '{ "file": "orders.csv" }' in text
-    assert '<code class="pgbus-key">import-2026</code> <span class="pgbus-quiet">held until it is finished' in text
+    assert '<code class="pgbus-key">import-2026</code> <span class="pgbus-quiet">held until the batch finishes' in text
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "import-2026"}) in text
-    assert "Nothing is enqueued when it ends." in text
-    assert "free since it finished" in page(admin_client, rows.a_finished_batch(key="import-2026"))
+    assert "This batch has no callbacks." in text
+    assert "released when the batch finished" in page(admin_client, rows.a_finished_batch(key="import-2026"))
 
 
 @pytest.mark.parametrize(

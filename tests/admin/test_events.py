@@ -100,7 +100,7 @@ def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
     waits = {
         rows.a_message(**rows.event()).pk: "ready",
         rows.a_running(worker.id, **rows.event()).pk: "running",
-        rows.a_running(leased_until=rows.now() - timedelta(seconds=1), **rows.event()).pk: "worker silent",
+        rows.a_running(leased_until=rows.now() - timedelta(seconds=1), **rows.event()).pk: "worker unresponsive",
         rows.a_message(**rows.event(queue="@paused")).pk: "queue paused",
         rows.a_message(**rows.event(queue="@nobody")).pk: "no worker",
         rows.a_delayed(due_at=soon, **rows.event()).pk: "scheduled",
@@ -111,7 +111,7 @@ def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
     pending = shown(admin_client)["pending"]["rows"]
     assert {int(row["job"]): str(row["standing"].state) for row in pending} == waits
     told = text(admin_client)
-    assert "An earlier delivery of this event may still run the handler." in told
+    assert "An earlier delivery of this event may still be running the handler." in told
     assert "No running worker serves queue @nobody." in told
     assert "attempt 3 of 4, due" in told
 
@@ -204,7 +204,7 @@ def test_what_is_owned_is_found_among_the_delayed(admin_client: Client) -> None:
     rows.a_delayed()
     assert found(admin_client, "delayed", reason="owned") == [job.pk]
     assert states(admin_client, "delayed", reason="owned") == {job.pk: "owned"}
-    assert "at no cost of an attempt" in page(admin_client, job)
+    assert "does not count as an attempt" in page(admin_client, job)
 
 
 # --- one event ----------------------------------------------------------------------------------------
@@ -303,7 +303,7 @@ def test_nobody_is_silent_in_the_time_of_a_lease_after_a_restart(
     assert claim_stats.counts().silent == Count(0)
     assert not claim_stats.claims()[0].silent
     (row,) = shown(admin_client)["claims"]["rows"]
-    assert row["state"].startswith("not heard since ")
+    assert row["state"].startswith("lease not renewed since ")
 
 
 @pytest.mark.django_db(transaction=True)
@@ -369,14 +369,14 @@ def test_unbinding_is_asked_for_done_and_logged(admin_client: Client) -> None:
     asked = ask(admin_client, url)
     told_before = unescape(asked.content.decode())
     assert "Unbind tests.admin.handlers.audit from orders.#?" in told_before
-    assert "What was published before still comes to it." in told_before
-    assert "A worker whose code has the handler subscribes it again when it starts" in told_before
+    assert "Events that were already published are still delivered." in told_before
+    assert "the next worker that starts will create it again" in told_before
     assert Subscription.objects.count() == 2, "GET changes nothing"
     assert told(answer(admin_client, url, asked)) == ["Handler tests.admin.handlers.audit was unbound from orders.#."]
     assert [row.pattern for row in Subscription.objects.all()] == ["orders.*"]
     assert [(model, text) for model, _, text in logged()] == [("subscription", "Unbound from orders.#.")]
     again = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert told(again) == ["Nothing was changed: this handler is not subscribed to this pattern any more."]
+    assert told(again) == ["Nothing was changed: this handler is no longer subscribed to this pattern."]
     assert len(logged()) == 1
 
 
@@ -384,7 +384,7 @@ def test_what_cannot_be_a_handler_is_not_subscribed(admin_client: Client) -> Non
     for handler in ("", "no.such", "a\x00b"):
         path = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
         response = admin_client.get(path, follow=True)
-        assert told(response) == ["Nothing was changed: this handler is not subscribed to this pattern any more."]
+        assert told(response) == ["Nothing was changed: this handler is no longer subscribed to this pattern."]
 
 
 # --- what nobody handles, and what was skipped --------------------------------------------------------
@@ -408,13 +408,17 @@ def test_skipped_deliveries_are_summed_by_reason(admin_client: Client) -> None:
         rows.an_event_count(handler, 2, "skipped", reason="completed")
     rows.an_event_count(rows.HANDLER, 5, "skipped", reason="owned")
     found = shown(admin_client)["skipped"]
-    assert [(str(row["reason"]), row["number"]) for row in found] == [("handled before", "4"), ("being handled", "5")]
+    assert [(str(row["reason"]), row["number"]) for row in found] == [("already handled", "4"), ("being handled", "5")]
     assert "skipped" not in [card["label"] for card in shown(admin_client)["cards"] if not card["url"]]
 
 
 def test_without_any_event_the_page_says_so(admin_client: Client) -> None:
     said = text(admin_client)
-    for sentence in ("No copy of an event waits or runs.", "No event is claimed.", "Every event met a handler."):
+    for sentence in (
+        "No events are waiting or running.",
+        "There are no claims.",
+        "Every event had at least one handler.",
+    ):
         assert sentence in said
 
 

@@ -42,7 +42,7 @@ def by_name(table: dict[str, Any]) -> dict[str, dict[str, Any]]:
 
 def test_before_anything_ran_it_says_what_will_be_here(admin_client: Client) -> None:
     text = " ".join(admin_client.get(address()).content.decode().split())
-    assert "Nothing ran in this time. How much runs, how long it takes" in text
+    assert "No jobs ran in this period. Throughput, run times" in text
     assert "pgbus-chart" not in text
 
 
@@ -51,9 +51,9 @@ def test_the_numbers_of_all_together(admin_client: Client) -> None:
     rows.a_run_count(2, snoozed=20, succeeded=0)
     rows.a_run_count(90, succeeded=9999)
     found = {plain(card["label"]): card for card in shown(admin_client)["cards"]}
-    assert (found["runs"]["number"], found["runs"]["note"]) == ("120", "2 a minute")
+    assert (found["runs"]["number"], found["runs"]["note"]) == ("120", "2 per minute")
     assert plain(found["failed"]["number"]) == "16.7%"
-    assert found["failed"]["note"] == "15 to be tried again, 5 for good"
+    assert found["failed"]["note"] == "15 with a retry, 5 permanently"
     assert plain(found["run time, p95"]["number"]).endswith(" ms")
     assert plain(found["wait, p95"]["note"]).startswith("p50 ")
     assert found["snoozed"]["number"] == "20"
@@ -124,7 +124,7 @@ def test_one_task_or_one_queue_is_looked_at_by_itself(admin_client: Client) -> N
     assert found(task=rows.TASK, queue="mail") == ("2", {rows.TASK}, {"mail"}, 2)
     assert found(task="nothing") == ("0", set(), set(), 0)
     text = " ".join(admin_client.get(address(task="nothing")).content.decode().split())
-    assert "Nothing ran of this in this time." in text
+    assert "No matching jobs ran in this period." in text
 
 
 def test_a_row_leads_to_itself_and_back(admin_client: Client) -> None:
@@ -141,7 +141,7 @@ def test_a_row_leads_to_itself_and_back(admin_client: Client) -> None:
 def test_every_chart_has_its_numbers_beside_it(admin_client: Client) -> None:
     rows.a_run_count(succeeded=7, failed=2, dead=1)
     text = admin_client.get(address()).content.decode()
-    assert text.count("<figure") == text.count("The same in numbers") == 3
+    assert text.count("<figure") == text.count("Show as a table") == 3
     assert text.count('aria-hidden="true"') >= 3
     drawn = re.findall(r'<path class="pgbus-shape[^>]* d="([^"]*)"', text)
     assert len([path for path in drawn if path]) == 5

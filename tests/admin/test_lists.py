@@ -144,7 +144,7 @@ def test_a_job_in_line_says_how_it_stands(admin_client: Client) -> None:
         "no worker": rows.a_message(queue="unserved"),
         "running": rows.a_running(worker.id),
         "discarding": rows.a_running(worker.id, discard_requested=True),
-        "worker silent": rows.a_running(uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1)),
+        "worker unresponsive": rows.a_running(uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1)),
     }
     assert states(admin_client, "message") == {job.pk: state for state, job in jobs.items()}
 
@@ -165,13 +165,13 @@ def test_a_job_of_a_silent_worker_runs_again_only_where_somebody_serves_its_queu
     text = admin_client.get(page).content.decode()
     assert "Lease expired: the worker stopped responding" in text
     assert "unless renewed" not in text
-    assert "no other serves queue default. The job runs again as soon as one does." in text
+    assert "no other worker serves queue default. The job will run again as soon as one does." in text
     assert "Start one: <code>manage.py runworker</code>" in text
     rows.a_worker()
     text = admin_client.get(page).content.decode()
-    assert "The job goes back into the line and runs again." in text
+    assert "The job will be requeued and run again." in text
     type(job).objects.update(discard_requested=True)
-    assert "The job is discarded and does not run again." in admin_client.get(page).content.decode()
+    assert "The job will be discarded and will not run again." in admin_client.get(page).content.decode()
 
 
 def test_its_page_says_why_it_waits_and_what_goes_first(admin_client: Client) -> None:
@@ -185,7 +185,7 @@ def test_its_page_says_why_it_waits_and_what_goes_first(admin_client: Client) ->
     rows.a_worker()
     text = admin_client.get(reverse("admin:pgbus_message_change", args=[urgent.pk])).content.decode()
     assert "next in its queue" in text
-    assert "The next free worker takes it when its turn comes." in text
+    assert "The job is waiting for the next free worker." in text
 
 
 def test_what_is_delayed_says_what_it_waits_for(admin_client: Client) -> None:

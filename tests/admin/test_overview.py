@@ -37,7 +37,7 @@ SEEN: dict[str, tuple[set[str], set[str]]] = {
     "view_blockedexecution": ({"parked"}, set()),
     "view_deadletter": ({"dead letter"}, set()),
     "view_worker": ({"worker"}, {"workers", "database"}),
-    "view_runcount": ({"finished a minute", "failures"}, set()),
+    "view_runcount": ({"finished per minute", "failures"}, set()),
     "view_queuestate": (set(), {"queues"}),
     "view_streamlog": (set(), {"streams"}),
     "view_archived": (set(), set()),
@@ -102,7 +102,7 @@ def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) ->
         "parked": "1",
         "dead letters": "2",
         "worker": "1",
-        "finished a minute": "0",
+        "finished per minute": "0",
         "failures": formatting.NOTHING,
     }
     assert plain(found["parked"]["note"]) == "oldest for 2 h 0 min"
@@ -122,7 +122,7 @@ def test_the_rates_are_of_the_last_minutes_and_of_the_last_hour(admin_client: Cl
     rows.a_run_count(120, succeeded=9999, dead=9999)
     response = shown(admin_client)
     found = {card["label"]: card for card in response.context["cards"]}
-    assert found["finished a minute"]["number"] == "10", "fifty in five minutes"
+    assert found["finished per minute"]["number"] == "10", "fifty in five minutes"
     assert plain(found["failures"]["number"]) == "11.0%"
     assert found["failures"]["note"] == "22 of 200 in the last hour"
     hour = response.context["hour"]
@@ -235,9 +235,7 @@ def test_warnings_say_nothing_of_pages_that_one_may_not_see(login: Login) -> Non
     (text,) = warned(login("view_queuestate", username="queues"))
     assert "queue mail" in text
     assert "gone" not in text
-    assert list(warned(login("view_deadletter", username="dead"))) == [
-        "1 job became a dead letter within the last hour."
-    ]
+    assert list(warned(login("view_deadletter", username="dead"))) == ["1 job became a dead letter in the last hour."]
 
 
 def test_nobody_else_gets_in(places: Places, login: Login) -> None:
@@ -264,17 +262,17 @@ def test_nothing_wrong_is_said_too(admin_client: Client, monkeypatch: pytest.Mon
     StreamLog.objects.all().delete()
     rows.a_worker(queues="*, @*: 5")
     assert warned(admin_client) == {}
-    assert "Nothing needs a person." in shown(admin_client).content.decode()
+    assert "Nothing needs attention." in shown(admin_client).content.decode()
 
 
 def test_without_a_worker_it_says_since_when(admin_client: Client) -> None:
-    assert "No worker is running: whatever is enqueued waits." in warned(admin_client)
+    assert "No worker is running. Enqueued jobs will not run." in warned(admin_client)
     gone = rows.a_worker(beat_at=rows.now() - timedelta(minutes=5))
     found = warned(admin_client)
     (text,) = [text for text in found if text.startswith("No worker is running")]
     assert formatting.clock(gone.beat_at) in text
     assert found[text] == listed("worker")
-    assert found["1 worker fell silent."] == listed("worker")
+    assert found["1 worker is unresponsive."] == listed("worker")
 
 
 def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_client: Client) -> None:
@@ -283,8 +281,8 @@ def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_cl
     rows.a_message(queue="mail", ready_at=rows.now() - timedelta(minutes=4))
     rows.a_message(queue="imports")
     (text,) = [text for text in warned(admin_client) if text.startswith("No running worker serves queue")]
-    assert text.startswith("No running worker serves queue mail: 1 ready, the oldest for 4\u00a0min")
-    assert "The last that did, mailer, was heard of" in text
+    assert text.startswith("No running worker serves queue mail. Ready jobs: 1; the oldest has waited 4\u00a0min")
+    assert "It was last served by mailer (last heartbeat:" in text
 
 
 @pytest.mark.usefixtures("places")
@@ -300,19 +298,20 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
     monkeypatch.setattr(problems, "tables", lambda: [messages, levels])
     monkeypatch.setattr(problems, "held", lambda: [session])
     found = {plain(text): url for text, url in warned(admin_client).items()}
-    assert found["1 worker hears no notifications and only polls."] == listed("worker")
-    (paused,) = [text for text in found if text.startswith("Queue reports is paused since")]
-    assert paused.endswith("and 1 job waits in it.")
+    assert found["1 worker is not receiving notifications and is polling only."] == listed("worker")
+    (paused,) = [text for text in found if text.startswith("Queue reports has been paused since")]
+    assert paused.endswith("and 1 job is waiting in it.")
     assert found[paused] == listed("queuestate")
-    assert found["1 job became a dead letter within the last hour."] == listed("deadletter")
-    assert found["1 dead letter of a stream waits for a person."] == listed("streamlog")
-    unknown = f"{rows.GONE} waits, and the code of this server does not have it."
+    assert found["1 job became a dead letter in the last hour."] == listed("deadletter")
+    assert found["1 dead letter in a stream needs attention."] == listed("streamlog")
+    unknown = f"{rows.GONE} has waiting jobs, but cannot be imported on this server."
     assert found[unknown] == listed("message", f"?q={rows.GONE}")
     assert found["A transaction has been open for 14 min 3 s, of process 4711 (shop-web, shop, idle)."] == (
         "#pgbus-database"
     )
     assert (
-        found["pgbus_messages has 120,000 dead rows beside 100 live ones: autovacuum lags behind."] == "#pgbus-database"
+        found["pgbus_messages has 120,000 dead rows and 100 live rows. Autovacuum is not keeping up."]
+        == "#pgbus-database"
     )
     assert not [text for text in found if "pgbus_levels" in text]
     text = unescape(shown(admin_client).content.decode())
@@ -324,7 +323,7 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
 def test_code_that_exits_when_it_is_imported_leaves_the_page_and_its_server(admin_client: Client) -> None:
     rows.a_message(task="tests.admin.exits.on_import")
     found = {plain(text) for text in warned(admin_client)}
-    assert "tests.admin.exits.on_import waits, and the code of this server does not have it." in found
+    assert "tests.admin.exits.on_import has waiting jobs, but cannot be imported on this server." in found
 
 
 def test_an_open_transaction_is_found_with_whose_it_is() -> None:
@@ -386,17 +385,17 @@ def test_a_part_that_fails_leaves_the_others_alone(
     response = shown(admin_client)
     assert response.context["unread"] == [str(overview_page.PARTS[part].label)]
     text = response.content.decode()
-    assert "This cannot be read just now:" in text
+    assert "Currently unavailable:" in text
     read = {card["label"] for card in response.context["cards"] if card["number"] != formatting.NOTHING}
     missing = {
         "queues": {"ready", "oldest ready", "running", "delayed", "dead letters", "dead letter"},
         "situation": {"worker"},
         "parked": {"parked"},
         "delays": {"retrying"},
-        "series": {"finished a minute"},
+        "series": {"finished per minute"},
     }
     everything = {"ready", "oldest ready", "running", "delayed", "retrying", "parked", "dead letter", "worker"}
-    assert read == (everything | {"finished a minute"}) - missing.get(part, set())
+    assert read == (everything | {"finished per minute"}) - missing.get(part, set())
 
 
 def test_a_part_that_takes_too_long_says_so(
@@ -417,7 +416,7 @@ def test_without_the_database_the_list_is_of_use_still(
     assert len(response.context["unread"]) == len(overview_page.PARTS)
     assert {card["number"] for card in response.context["cards"]} == {formatting.NOTHING}
     text = response.content.decode()
-    assert "The queues cannot be read just now." in text
+    assert "Queue statistics are currently unavailable." in text
     assert f'href="{listed("semaphore")}"' in text
 
 

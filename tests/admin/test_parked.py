@@ -73,14 +73,14 @@ def test_it_says_what_it_waits_for(admin_client: Client) -> None:
     QueueState.objects.create(queue="paused", paused_at=rows.now())
     rows.a_worker()
     jobs = {
-        "waits for a slot": rows.a_parked(),
-        "waits for its key": rows.a_parked(waits_for="key"),
+        "waiting for a slot": rows.a_parked(),
+        "waiting for its key": rows.a_parked(waits_for="key"),
         "queue paused": rows.a_parked(queue="paused"),
         "not due yet": rows.a_parked(due_at=rows.now() + timedelta(hours=1)),
         "due": rows.a_parked(due_at=rows.now() - timedelta(seconds=1)),
     }
     assert states(admin_client, MODEL) == {job.pk: state for state, job in jobs.items()}
-    assert "Another job that is running, or a batch, holds its key." in page(admin_client, jobs["waits for its key"])
+    assert "The job will run after the key is released." in page(admin_client, jobs["waiting for its key"])
 
 
 def test_its_page_shows_what_constrains_it(admin_client: Client) -> None:

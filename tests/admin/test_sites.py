@@ -157,7 +157,7 @@ def test_the_index_says_what_waits_and_what_is_wrong(places: Places, admin_clien
     text = index(admin_client)
     for number, label in ((1, "ready"), (1, "running"), (1, "delayed"), (1, "dead letter"), (2, "workers")):
         assert f"<strong>{number}</strong> {label}" in text
-    assert "1 worker hears no notifications and only polls." in text
+    assert "1 worker is not receiving notifications and is polling only." in text
     assert "No worker is running" not in text
 
 
@@ -169,13 +169,13 @@ def test_the_index_shows_numbers_only_of_pages_one_may_see(places: Places, login
         "</strong> running",
         "</strong> dead letter",
         "</strong> worker",
-        "dead letter within",
+        "dead letter in the last",
     ):
         assert hidden not in text
 
 
 def test_without_a_worker_the_index_says_so(admin_client: Client) -> None:
-    assert "No worker is running: whatever is enqueued waits." in index(admin_client)
+    assert "No worker is running. Enqueued jobs will not run." in index(admin_client)
 
 
 def test_the_index_opens_without_the_numbers(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -186,5 +186,5 @@ def test_the_index_opens_without_the_numbers(admin_client: Client, monkeypatch: 
 
     monkeypatch.setattr("django_pgbus.queues.stats.queues", away)
     text = index(admin_client)
-    assert "This cannot be read just now: queues." in text
+    assert "Currently unavailable: queues." in text
     assert "Dead letters" in text

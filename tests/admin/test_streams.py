@@ -187,28 +187,28 @@ def test_an_open_range_is_told_with_its_worker() -> None:
     stream = a_stream(entries=10)
     lease = a_lease(a_group(stream, claimed=8, committed=2), 2, 8, worker.id)
     assert standing(stream).kind is Kind.RUNNING
-    assert held(stream).startswith("Entries after 2 to 8 are with worker shop-7 since ")
+    assert held(stream).startswith("Worker shop-7 has been handling the entries after 2 up to 8 since ")
     assert isinstance(only(stream).holds[0], HeldByLease)
     lease.until = rows.now() - timedelta(seconds=5)
     lease.save()
-    assert str(standing(stream).state) == "worker silent"
-    assert "the next that claims takes them" in held(stream)
+    assert str(standing(stream).state) == "worker unresponsive"
+    assert "The next available worker will reclaim them" in held(stream)
 
 
 def test_a_failed_entry_is_told_with_its_time() -> None:
     stream = a_stream(entries=10)
     failed = a_failed(a_group(stream, claimed=10, committed=2), 3)
-    assert str(standing(stream).state) == "held by an entry"
-    assert held(stream).startswith("Entry 3 has failed, and is tried again ")
+    assert str(standing(stream).state) == "blocked by an entry"
+    assert held(stream).startswith("Entry 3 failed and will be retried at ")
     failed.due_at = rows.now() - timedelta(seconds=5)
     failed.save()
-    assert "is to be tried again since" in held(stream)
+    assert "has been due for a retry since" in held(stream)
     failed.status = "running"
     failed.save()
-    assert held(stream) == "Entry 3 is being tried on its own."
+    assert held(stream) == "Entry 3 is being handled individually."
     failed.delete()
     a_waiting(ConsumerGroup.objects.get(), 4)
-    assert held(stream) == "Entry 4 waits for its turn."
+    assert held(stream) == "Entry 4 is waiting for its turn."
     assert isinstance(only(stream).holds[0], HeldByEntry)
 
 
@@ -240,7 +240,7 @@ def test_a_hole_is_told_with_the_oldest_transaction() -> None:
         assert hole.writer is not None
         assert hole.writer.application == "shop-import"
         assert hole.writer.database == connection.settings_dict["NAME"]
-        assert str(standing(stream).state) == "waits for a transaction"
+        assert str(standing(stream).state) == "waiting for a transaction"
         assert "Position 3 is not committed." in held(stream)
         assert "(shop-import), open for" in held(stream)
     (hole,) = only(stream).holds
@@ -259,7 +259,7 @@ def test_a_hole_that_is_proven_is_passed_by_the_next_claim() -> None:
     (hole,) = only(stream).holds
     assert isinstance(hole, HeldByHole)
     assert hole.proven
-    assert held(stream) == "Position 3 was rolled back: the next claim passes it."
+    assert held(stream) == "Position 3 was rolled back. The next claim will skip it."
     assert str(standing(stream).state) == "behind"
 
 
@@ -287,7 +287,7 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
     ("changes", "refusal", "why"),
     [
         ({"fence": 99}, Refusal.FENCE, "another rule"),
-        ({"epoch": "7000000000000000000/16384"}, Refusal.EPOCH, "belongs to another log"),
+        ({"epoch": "7000000000000000000/16384"}, Refusal.EPOCH, "belongs to a different log"),
         ({"claimed": 99}, Refusal.HEAD, "past the end of the log"),
     ],
 )
@@ -310,7 +310,7 @@ def test_a_group_without_a_cursor_and_one_that_is_paused_say_so() -> None:
     ConsumerGroup.objects.update(paused_at=rows.now())
     assert str(standing(stream).state) == "paused"
     group.cursor.delete()
-    assert str(standing(stream).state) == "not begun"
+    assert str(standing(stream).state) == "not started"
 
 
 def test_a_stream_without_its_log_breaks_no_page(admin_client: Client) -> None:
@@ -318,10 +318,10 @@ def test_a_stream_without_its_log_breaks_no_page(admin_client: Client) -> None:
     group = ConsumerGroup.objects.create(stream=stream, name="totals", handler="a.b")
     Cursor.objects.create(group=group, claimed=5, committed=5, fence=1, epoch="1/2")
     failed = a_failed(group, 3)
-    assert "Its log is not there" in text(admin_client, reverse("admin:pgbus_streamlog_changelist"))
-    assert "refuses" in text(admin_client, address(stream))
+    assert "log table does not exist" in text(admin_client, reverse("admin:pgbus_streamlog_changelist"))
+    assert "halted" in text(admin_client, address(stream))
     path = reverse("admin:pgbus_streamlog_entry", args=[stream.pk, failed.pk])
-    assert "does not have it any more" in text(admin_client, path)
+    assert "is no longer in the stream" in text(admin_client, path)
     for name in ("pause", "rewind"):
         ask(admin_client, decision(name, stream, group="totals"))
 
@@ -343,14 +343,14 @@ def test_who_keeps_what_is_past_its_age_is_told(admin_client: Client) -> None:
         ("mail", 15, 2, 14),
     ]
     (row,) = listed(admin_client)["rows"]
-    assert "Kept beyond its age for groups audit, mail." in [warning["text"] for warning in row["warnings"]]
+    assert "Expired entries are being kept for groups audit, mail." in [warning["text"] for warning in row["warnings"]]
     said = text(admin_client, address(stream))
     assert "Entries are kept for 1 d 0 h, and until every group has handled them." in said
     StreamLog.objects.update(drops_unhandled=True)
     state = stats.stream(stream.pk)
     assert state is not None
     assert stats.pins(state, stats.partitions(state)) == []
-    assert "whether or not every group has handled them" in text(admin_client, address(stream))
+    assert "even if some groups have not handled them" in text(admin_client, address(stream))
 
 
 def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
@@ -359,7 +359,7 @@ def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
     a_group(stream, claimed=1)
     (pin,) = shown(admin_client, stream)["retention"]["pins"]
     assert (pin["group"], pin["partitions"], pin["entries"]) == ("totals", "0", "")
-    assert "some, in a partition with younger ones" in text(admin_client, address(stream))
+    assert "some, in a partition that also has newer entries" in text(admin_client, address(stream))
 
 
 # --- the list and the page ----------------------------------------------------------------------------
@@ -382,7 +382,7 @@ def test_the_list_tells_the_worst_of_each_stream(admin_client: Client) -> None:
     assert (second["name"], second["head"], second["lag"], second["dead"]) == ("orders", "0", "", "")
     assert "Group audit: 1 dead letter." in [warning["text"] for warning in first["warnings"]]
     assert [row["name"] for row in listed(admin_client, q="ORD")["rows"]] == ["orders"]
-    assert "No stream is called so." in text(
+    assert "No streams match your search." in text(
         admin_client, reverse("admin:pgbus_streamlog_changelist", query={"q": "%"})
     )
     assert listed(admin_client, q="a\x00b")["search"] == "ab"
@@ -396,9 +396,9 @@ def test_the_index_warns_of_what_needs_a_person(admin_client: Client, login: Log
     a_group(stream, "mail", claimed=11)
     a_group(stream, "totals", claimed=10)
     said = text(admin_client, index)
-    assert "A consumer group refuses to work: ledger/mail." in said
+    assert "A consumer group is halted because its cursor does not match the stream: ledger/mail." in said
     assert "Paused consumer group: ledger/audit." in said
-    assert "1 dead letter of a stream waits for a person." in said
+    assert "1 dead letter in a stream needs attention." in said
     assert "ledger/" not in text(login("view_queuestate"), index)
     StreamLog.objects.all().delete()
     assert "consumer group" not in text(admin_client, index).lower()
@@ -426,10 +426,10 @@ def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None
     context = shown(admin_client, stream)
     audit, totals = context["groups"]["rows"]
     assert (totals["name"], totals["importable"], totals["failed"], totals["dead"]) == ("totals", True, "1", "1")
-    assert (audit["importable"], audit["badges"]) == (False, ["in order of a key"])
+    assert (audit["importable"], audit["badges"]) == (False, ["ordered by key"])
     assert [(row["id"], str(row["state"])) for row in context["failed"]["rows"]] == [
         (str(dead.pk), "dead letter"),
-        (str(waits.pk), "waits for its key"),
+        (str(waits.pk), "waiting for its key"),
         (str(failed.pk), "retrying"),
     ]
     assert "BrokenRow: line 1043" in context["failed"]["rows"][0]["error"]
@@ -458,7 +458,7 @@ def test_an_entry_of_another_stream_is_not_shown(admin_client: Client) -> None:
     other = a_stream("orders")
     assert admin_client.get(reverse("admin:pgbus_streamlog_entry", args=[other.pk, failed.pk])).status_code == 302
     response = admin_client.get(decision("discard", other, entry=failed.pk), follow=True)
-    assert "none was chosen" in " ".join(told(response))
+    assert "no failed entries were selected" in " ".join(told(response))
 
 
 def test_many_partitions_are_shown_by_their_ends(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -485,7 +485,7 @@ def test_an_entry_is_shown_from_the_log_or_from_the_dead_letter(admin_client: Cl
     said = entry_page(admin_client, a_dead(group, 1))
     assert '"order_id": 1043' in said
     assert "shop.rows.BrokenRow: line 1043" in said
-    assert "does not have it any more" in entry_page(admin_client, a_failed(group, 77))
+    assert "is no longer in the stream" in entry_page(admin_client, a_failed(group, 77))
 
 
 def test_sensitive_keys_are_masked_and_scrubbed(admin_client: Client) -> None:
@@ -506,7 +506,7 @@ def test_of_a_consumer_that_is_not_known_only_the_shape_is_shown(path: str, admi
     assert SECRET not in said
     assert "1999" not in said
     assert '"token": "********"' in said
-    assert "its values are hidden" in said
+    assert "values are hidden because" in said
 
 
 # --- decisions ----------------------------------------------------------------------------------------
@@ -523,7 +523,7 @@ def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     (row,) = shown(admin_client, stream)["groups"]["rows"]
     assert [str(one["label"]) for one in row["decisions"]] == ["Resume"], "it has claimed nothing yet"
     asked = ask(admin_client, decision("resume", stream, group="totals"))
-    assert asked.context["stands"] == "It is behind by 2 entries."
+    assert asked.context["stands"] == "The group is behind by 2 entries."
     assert told(confirm(admin_client, decision("resume", stream, group="totals"))) == ["Group totals is resumed."]
     assert ConsumerGroup.objects.get().paused_at is None
     about = ("streamlog", str(stream.pk))
@@ -545,7 +545,7 @@ def test_a_group_that_goes_while_it_is_decided_about_is_said_to_be_gone(
 
     monkeypatch.setattr(groups, name, too_late)
     response = confirm(admin_client, decision(name, stream, group="totals"))
-    assert told(response) == ["Nothing was changed: there is no such consumer group any more."]
+    assert told(response) == ["Nothing was changed: this consumer group no longer exists."]
 
 
 def test_a_rewind_asks_where_to_and_then_names_how_many(admin_client: Client) -> None:
@@ -564,7 +564,7 @@ def test_a_rewind_asks_where_to_and_then_names_how_many(admin_client: Client) ->
     assert "not undone" in asked.context["warning"]
     assert logged() == []
     response = confirm(admin_client, path)
-    assert told(response) == ["Group totals was rewound to position 20: 30 positions are handled again."]
+    assert told(response) == ["Group totals was rewound to position 20: 30 positions will be handled again."]
     assert (Cursor.objects.get().claimed, EntryException.objects.count(), RangeLease.objects.count()) == (20, 0, 0)
     assert logged() == [("streamlog", str(stream.pk), "Group totals was rewound to position 20.")]
 
@@ -577,7 +577,7 @@ def test_a_rewind_to_the_beginning_says_what_is_not_kept(admin_client: Client) -
     path = decision("rewind", stream, group="totals", to="beginning")
     asked = ask(admin_client, path)
     assert asked.context["title"] == "Handle 18 entries of stream ledger again with group totals?"
-    assert asked.context["stands"].startswith("Entries before position 13 are not kept any more")
+    assert asked.context["stands"].startswith("Entries before position 13 are no longer stored")
     confirm(admin_client, path)
     assert Cursor.objects.get().claimed == 0
 
@@ -601,7 +601,7 @@ def test_a_position_that_cannot_be_is_refused(position: str, admin_client: Clien
     stream = a_stream(entries=9)
     a_group(stream, claimed=7)
     path = decision("rewind", stream, group="totals", to="position", position=position)
-    assert ask(admin_client, path).context["error"] == "Give a whole number from 0 to 6."
+    assert ask(admin_client, path).context["error"] == "Enter a whole number from 0 to 6."
     for data in ({"post": "yes"}, {"post": "yes", "after": "3"}, {"post": "yes", "after": "x"}):
         admin_client.post(path, data)
     assert Cursor.objects.get().claimed == 7
@@ -621,21 +621,21 @@ def test_a_rewind_that_somebody_else_has_overtaken_changes_nothing(admin_client:
 def test_a_group_that_has_claimed_nothing_cannot_be_rewound(admin_client: Client) -> None:
     stream = a_stream(entries=9)
     a_group(stream)
-    assert "nothing to handle again" in text(admin_client, decision("rewind", stream, group="totals"))
-    assert "nothing to handle again" in text(admin_client, decision("rewind", stream, group="totals", to="beginning"))
+    assert "cannot be rewound" in text(admin_client, decision("rewind", stream, group="totals"))
+    assert "cannot be rewound" in text(admin_client, decision("rewind", stream, group="totals", to="beginning"))
 
 
 def test_what_is_not_handled_is_dropped_or_kept_by_a_decision(admin_client: Client) -> None:
     stream = a_stream(entries=9, retention=timedelta(days=1))
     a_group(stream, claimed=7)
     asked = ask(admin_client, decision("override", stream))
-    assert asked.context["stands"] == "Behind now: group totals (2 entries)."
+    assert asked.context["stands"] == "Currently behind: group totals (2 entries)."
     response = confirm(admin_client, decision("override", stream))
-    assert told(response) == ["Retention drops what is past its age, handled or not."]
+    assert told(response) == ["Retention now drops expired entries even if they are unhandled."]
     assert StreamLog.objects.get().drops_unhandled
     response = admin_client.post(decision("override", stream), {"post": "yes", "drops": "yes"}, follow=True)
     assert len(logged()) == 1, "nothing was changed"
-    assert told(confirm(admin_client, decision("override", stream))) == ["Retention keeps what is not handled."]
+    assert told(confirm(admin_client, decision("override", stream))) == ["Retention now keeps unhandled entries."]
     assert not StreamLog.objects.get().drops_unhandled
     assert len(logged()) == 2
 
@@ -653,7 +653,9 @@ def test_chosen_entries_are_redriven(admin_client: Client) -> None:
     dead.refresh_from_db(), other.refresh_from_db()
     assert (dead.status, dead.attempts, other.status) == ("ready", 0, "dead")
     assert logged() == [("streamlog", str(stream.pk), "Redrove 1 failed entry of group totals: 3.")]
-    assert "none was chosen" in " ".join(told(admin_client.get(decision("redrive", stream), follow=True)))
+    assert "no failed entries were selected" in " ".join(
+        told(admin_client.get(decision("redrive", stream), follow=True))
+    )
 
 
 def test_chosen_entries_are_discarded_but_not_one_that_runs(admin_client: Client) -> None:

@@ -94,21 +94,21 @@ def test_all_is_well_to_both(admin_client: Client) -> None:
 @pytest.mark.parametrize(
     ("hindrance", "said", "shown"),
     [
-        (nobody_runs, "No worker takes jobs", "No worker is running"),
-        (only_streams_are_followed, "No worker takes jobs", "No running worker takes jobs"),
-        (a_silent_worker, "1 worker fell silent", "1 worker fell silent"),
-        (a_deaf_worker, "1 worker hears no notifications", "1 worker hears no notifications"),
+        (nobody_runs, "No running worker serves any queue", "No worker is running"),
+        (only_streams_are_followed, "No running worker serves any queue", "No running worker serves any queue"),
+        (a_silent_worker, "1 worker is unresponsive", "1 worker is unresponsive"),
+        (a_deaf_worker, "1 worker is not receiving notifications", "1 worker is not receiving notifications"),
         (
             a_queue_that_nobody_serves,
             "No running worker serves queue imports: 1 ready",
             "No running worker serves queue imports: 1 ready",
         ),
-        (a_paused_queue, "Queue imports is paused: 1 ready", "Queue imports is paused since"),
-        (a_paused_queue_of_delayed_jobs, "Queue imports is paused: 1 delayed", "and 1 job waits in it"),
+        (a_paused_queue, "Queue imports is paused: 1 ready", "Queue imports has been paused since"),
+        (a_paused_queue_of_delayed_jobs, "Queue imports is paused: 1 delayed", "and 1 job is waiting in it"),
         (a_subscription_that_nobody_serves, "serves their queue: @ledger", "no running worker serves: @ledger"),
-        (a_group_that_refuses, "refuses to work: ledger/lost", "refuses to work: ledger/lost"),
+        (a_group_that_refuses, "does not match the stream: ledger/lost", "does not match the stream: ledger/lost"),
         (a_paused_group, "1 consumer group paused: ledger/totals", "Paused consumer group: ledger/totals"),
-        (a_dead_entry, "1 dead letter of streams", "1 dead letter of a stream"),
+        (a_dead_entry, "1 dead letter in streams", "1 dead letter in a stream"),
     ],
 )
 def test_each_hindrance_is_told_by_both(

@@ -84,7 +84,10 @@ def test_work_and_no_worker() -> None:
     waits(125)
     found = verdict()
     assert found.status is Status.STALLED
-    assert found.reasons[0] == "No worker takes jobs, and work waits in default, the oldest for 2 min 5 s."
+    assert (
+        found.reasons[0]
+        == "No running worker serves any queue, and jobs are waiting in default (the oldest for 2 min 5 s)."
+    )
 
 
 @pytest.mark.parametrize(
@@ -100,7 +103,7 @@ def test_workers_that_take_nothing(well: Worker) -> None:
     waits(61)
     found = verdict()
     assert found.status is Status.STALLED
-    assert "1 ready job there, the oldest for 1 min 1 s, and the workers that serve it run nothing" in said(found)
+    assert "1 ready job waiting, the oldest for 1 min 1 s, but its workers are idle" in said(found)
 
 
 def test_what_is_due_is_not_moved(well: Worker) -> None:
@@ -121,17 +124,17 @@ def degraded(text: str) -> None:
 
 
 def test_no_worker_and_nothing_to_do() -> None:
-    degraded("No worker takes jobs: whatever is enqueued waits.")
+    degraded("No running worker serves any queue. Enqueued jobs will not run.")
 
 
 def test_a_worker_that_fell_silent(well: Worker) -> None:
     rows.a_worker(name="lost", lease=timedelta(seconds=-1))
-    degraded("1 worker fell silent, the last one 0 s ago: lost.")
+    degraded("1 worker is unresponsive (last heartbeat 0 s ago): lost.")
 
 
 def test_a_worker_that_is_deaf(well: Worker) -> None:
     Worker.objects.update(listening=False)
-    degraded("1 worker hears no notifications and only polls: shop-1.")
+    degraded("1 worker is not receiving notifications (polling only): shop-1.")
 
 
 def test_no_dispatcher(well: Worker) -> None:
@@ -143,26 +146,26 @@ def test_a_paused_queue_with_a_backlog(well: Worker) -> None:
     lifecycle.pause_queue("default", by="anna")
     assert verdict().status is Status.OK
     waits(4000)
-    degraded("Queue default is paused by anna: 1 ready job there, the oldest for 1 h 6 min.")
+    degraded("Queue default is paused by anna: 1 ready job waiting, the oldest for 1 h 6 min.")
 
 
 def test_a_queue_that_nobody_serves(well: Worker) -> None:
     Worker.objects.update(queues="mail: 4")
     rows.a_message()
-    degraded("No running worker serves queue default: 1 ready job there")
+    degraded("No running worker serves queue default: 1 ready job waiting")
 
 
 def test_a_queue_that_is_behind(well: Worker) -> None:
     waits(301)
     rows.a_running(well.id)
-    degraded("Queue default is behind: 1 ready job there, the oldest for 5 min 1 s.")
+    degraded("Queue default is behind: 1 ready job waiting, the oldest for 5 min 1 s.")
 
 
 def test_dead_letters(well: Worker) -> None:
     rows.a_dead_letter()
-    degraded("1 dead letter waits for a person.")
+    degraded("1 dead letter needs attention.")
     rows.a_dead_letter()
-    degraded("2 dead letters wait for a person.")
+    degraded("2 dead letters need attention.")
     assert DeadLetter.objects.count() == 2
 
 
@@ -177,12 +180,12 @@ def test_streams(well: Worker) -> None:
     group = a_group(stream, claimed=3)
     assert verdict().status is Status.OK
     a_dead(group, 2)
-    degraded("1 dead letter of streams waits for a person.")
+    degraded("1 dead letter in streams needs attention.")
     group.paused_at = rows.now()
     group.save()
     degraded("1 consumer group paused: ledger/totals.")
     a_group(stream, "lost", claimed=99)
-    degraded("a consumer group refuses to work: ledger/lost.")
+    degraded("its cursor does not match the stream: ledger/lost.")
 
 
 def test_an_old_transaction(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -197,7 +200,7 @@ def test_what_cannot_be_looked_at(well: Worker, monkeypatch: pytest.MonkeyPatch)
         raise AssertionError
 
     monkeypatch.setattr(queue_stats, "queues", broken)
-    degraded("The queues could not be looked at (ProgrammingError).")
+    degraded("The queues could not be read (ProgrammingError).")
     assert verdict().totals is None
     assert verdict().workers is not None
 

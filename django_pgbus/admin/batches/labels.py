@@ -28,16 +28,16 @@ def standing(batch: Any) -> Standing:
     if batch.finished_at:
         numbers = {"failed": formatting.count(failed), "total": formatting.count(total)}
         if failed:
-            text = ngettext("Its only member failed.", "%(failed)s of its %(total)s members failed.", total.number)
+            text = ngettext("The batch's only member failed.", "%(failed)s of %(total)s members failed.", total.number)
             return Standing(kind=Kind.LOST, state=_("finished"), reason=text % numbers)
-        text = ngettext("Its only member succeeded.", "All of its %(total)s members succeeded.", total.number)
-        reason: Text = text % numbers if total else _("It had no members.")
+        text = ngettext("The batch's only member succeeded.", "All %(total)s members succeeded.", total.number)
+        reason: Text = text % numbers if total else _("The batch had no members.")
         return Standing(kind=Kind.READY, state=_("finished"), reason=reason)
     if not outstanding:
-        reason = _("All of its members have ended; a worker finishes it within seconds.")
+        reason = _("All members have ended. A worker will finish the batch within seconds.")
         return Standing(kind=Kind.RUNNING, state=_("about to finish"), reason=reason)
     state = ngettext("%(number)s outstanding", "%(number)s outstanding", outstanding.number)
-    reason = _("It is finished, and its callbacks are enqueued, when the last of its members has ended.")
+    reason = _("The batch finishes and enqueues its callbacks when its last member ends.")
     return Standing(kind=Kind.RUNNING, state=state % {"number": formatting.count(outstanding)}, reason=reason)
 
 
@@ -58,10 +58,10 @@ def missing(found: BatchStats, places: Places) -> str:
     if number <= 0 or found.failed.more or places.dead.more:
         return ""
     text = ngettext(
-        "%(number)s failed member is not among the dead letters: it was redriven, discarded or removed since. A redriven "
-        "job does not count again.",
-        "%(number)s failed members are not among the dead letters: they were redriven, discarded or removed since. A "
-        "redriven job does not count again.",
+        "%(number)s failed member is no longer a dead letter because it was redriven, discarded or removed. A "
+        "redriven job is not counted again.",
+        "%(number)s failed members are no longer dead letters because they were redriven, discarded or removed. A "
+        "redriven job is not counted again.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -92,7 +92,7 @@ def _when(event: str, batch: Any) -> tuple[str, bool]:
     """Return when a callback is enqueued, or why it is not, and whether it may be."""
     match event, batch.finished_at is not None, bool(batch.stats.failed):
         case ("on_finish", True, _) | ("on_success", True, False) | ("on_failure", True, True):
-            return gettext("enqueued when it finished"), True
+            return gettext("enqueued when the batch finished"), True
         case ("on_success", _, True):
             return gettext("not enqueued: a member failed"), False
         case ("on_failure", True, False):

@@ -186,7 +186,7 @@ class BatchAdmin(PgbusAdmin):
         """Return the description."""
         return formatting.showable(obj.description, MOST_CHARACTERS)
 
-    @admin.display(description=_("took"))
+    @admin.display(description=_("duration"))
     def lasted(self, obj: Any) -> str:
         """Return how long it took from being opened to its end, or takes so far."""
         if obj.finished_at:
@@ -196,7 +196,9 @@ class BatchAdmin(PgbusAdmin):
     @admin.display(description=_("uniqueness key"))
     def key_chosen(self, obj: Any) -> SafeString:
         """Return its key, and from when to when it is held."""
-        told = gettext("free since it finished") if obj.finished_at else gettext("held until it is finished")
+        told = (
+            gettext("released when the batch finished") if obj.finished_at else gettext("held until the batch finishes")
+        )
         return format_html(
             '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>',
             formatting.showable(obj.key, MOST_CHARACTERS),

@@ -38,7 +38,7 @@ from django_pgbus.worker import stats as worker_stats
 MOST: Final = 15  # rows of each table; the lists of jobs hold all copies
 MOST_OF_A_SEARCH: Final = 300
 VIEW_CLAIMS: Final = "pgbus.view_processedevent"
-SAID: Final = {"completed": _("handled before"), "cached": _("known to be handled"), "owned": _("being handled")}
+SAID: Final = {"completed": _("already handled"), "cached": _("already handled (cached)"), "owned": _("being handled")}
 
 
 class EventsAdmin(KeyDecidingAdmin):
@@ -167,15 +167,18 @@ class EventsAdmin(KeyDecidingAdmin):
         if claim.completed_at is not None:
             kind, state = "ready", gettext("completed %(time)s") % {"time": formatting.clock(claim.completed_at)}
         elif claim.silent:
-            kind, state = "lost", gettext("silent since %(time)s") % {"time": formatting.clock(claim.leased_until)}
+            kind, state = (
+                "lost",
+                gettext("unresponsive since %(time)s") % {"time": formatting.clock(claim.leased_until)},
+            )
         elif claim.leased_until is None or claim.leased_until < now.pauses.now:
             # In the time of one lease after a restart of PostgreSQL nobody counts as silent.
             kind, state = (
                 "waiting",
-                gettext("not heard since %(time)s") % {"time": formatting.clock(claim.leased_until)},
+                gettext("lease not renewed since %(time)s") % {"time": formatting.clock(claim.leased_until)},
             )
         else:
-            beating = gettext("running and beating until %(time)s")
+            beating = gettext("running, leased until %(time)s")
             kind, state = "running", beating % {"time": formatting.clock(claim.leased_until)}
         return {
             "path": shown_path(claim.handler),

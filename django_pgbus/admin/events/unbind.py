@@ -25,7 +25,7 @@ class Unbind(KeyDecision):
     name = "unbind"
     permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
     label: ClassVar[Text] = _("Unbind")
-    gone: ClassVar[Text] = _("Nothing was changed: this handler is not subscribed to this pattern any more.")
+    gone: ClassVar[Text] = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
 
     def find(self, query: QueryDict) -> Subscription | None:
         """Return the subscription, None if it is gone."""
@@ -45,9 +45,9 @@ class Unbind(KeyDecision):
         return {
             "title": gettext("Unbind %(handler)s from %(pattern)s?") % named,
             "warning": gettext(
-                "Events that are published from now on and match %(pattern)s get no copy for this handler. What was "
-                "published before still comes to it. A worker whose code has the handler subscribes it again when it "
-                "starts: take the subscription out of the code too."
+                "This handler will no longer receive new events through the pattern %(pattern)s. Events that were already "
+                "published are still delivered. Remove the subscription from your code too, or the next worker that "
+                "starts will create it again."
             )
             % named,
             "button": _("Unbind"),

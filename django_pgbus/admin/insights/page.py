@@ -36,9 +36,9 @@ SPANS: Final[dict[Window, Text]] = {
     Window.WEEK: _("Last 7 days"),
 }
 STEPS: Final[dict[Window, Text]] = {
-    Window.HOUR: _("Runs in each minute"),
-    Window.DAY: _("Runs in each ten minutes"),
-    Window.WEEK: _("Runs in each hour"),
+    Window.HOUR: _("Runs per minute"),
+    Window.DAY: _("Runs per ten minutes"),
+    Window.WEEK: _("Runs per hour"),
 }
 
 
@@ -116,12 +116,12 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
     yield {
         "label": ngettext("run", "runs", runs.number),
         "number": formatting.number(runs.number),
-        "note": gettext("%(number)s a minute") % per_minute,
+        "note": gettext("%(number)s per minute") % per_minute,
     }
     yield {
         "label": _("failed"),
         "number": formatting.percent(runs.failure_rate) if runs.number else formatting.NOTHING,
-        "note": gettext("%(failed)s to be tried again, %(dead)s for good")
+        "note": gettext("%(failed)s with a retry, %(dead)s permanently")
         % {"failed": formatting.number(runs.failed), "dead": formatting.number(runs.dead)},
     }
     quantiles = gettext("p50 %(half)s, p99 %(most)s")
@@ -177,7 +177,7 @@ def _charts(points: Sequence[Point], window: Window) -> list[dict[str, Any]]:
     times = [point.at for point in points]
     ran = [
         Series(kind="good", label=_("succeeded"), values=[point.succeeded for point in points]),
-        Series(kind="wait", label=_("failed, tried again"), values=[point.failed for point in points]),
+        Series(kind="wait", label=_("failed, with a retry"), values=[point.failed for point in points]),
         Series(kind="bad", label=_("dead letters"), values=[point.dead for point in points]),
     ]
     took = [Series(kind="busy", label=_("run time"), values=[point.run_p95 for point in points])]

@@ -42,8 +42,8 @@ def warnings(pages: Pages, found: Found) -> Iterator[Warning]:
     yield from _first(_paused(pages, found.get("queues") or ()))
     if died := found.get("died"):
         text = ngettext(
-            "%(number)s job became a dead letter within the last hour.",
-            "%(number)s jobs became dead letters within the last hour.",
+            "%(number)s job became a dead letter in the last hour.",
+            "%(number)s jobs became dead letters in the last hour.",
             died.number,
         )
         yield _lost(pages[DeadLetter], text % {"number": formatting.count(died)})
@@ -74,11 +74,11 @@ def _nobody(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Warning]:
     if not url or not diagnostic_problems.nobody(workers):
         return
     if any(worker.takes_jobs for worker in workers):
-        yield _lost(url, gettext("No running worker takes jobs: whatever is enqueued waits."))
+        yield _lost(url, gettext("No running worker serves any queue. Enqueued jobs will not run."))
         return
-    text = gettext("No worker is running: whatever is enqueued waits.")
+    text = gettext("No worker is running. Enqueued jobs will not run.")
     if last := _last_of(workers, lambda _: True):
-        heard = gettext("The last was heard of %(time)s.") % {"time": formatting.clock(last.beat_at)}
+        heard = gettext("Last heartbeat: %(time)s.") % {"time": formatting.clock(last.beat_at)}
         text = f"{text} {heard}"
     yield _lost(url, text)
 
@@ -87,7 +87,9 @@ def _unserved(pages: Pages, queues: Sequence[QueueStats], workers: Sequence[Work
     if QueueState not in pages or diagnostic_problems.nobody(workers):  # then that is said, for all of them
         return
     for queue in diagnostic_problems.unserved(queues, workers):
-        text = gettext("No running worker serves queue %(queue)s: %(number)s ready, the oldest for %(age)s.") % {
+        text = gettext(
+            "No running worker serves queue %(queue)s. Ready jobs: %(number)s; the oldest has waited %(age)s."
+        ) % {
             "queue": formatting.showable(queue.name),
             "number": formatting.count(queue.ready),
             "age": formatting.age(queue.oldest_ready or 0.0),
@@ -95,7 +97,7 @@ def _unserved(pages: Pages, queues: Sequence[QueueStats], workers: Sequence[Work
         last = _last_of(workers, lambda worker, name=queue.name: worker.serves(name))  # type: ignore[misc]
         if last is not None and Worker in pages:
             told = {"worker": formatting.showable(last.name), "time": formatting.clock(last.beat_at)}
-            heard = gettext("The last that did, %(worker)s, was heard of %(time)s.")
+            heard = gettext("It was last served by %(worker)s (last heartbeat: %(time)s).")
             text = f"{text} {heard % told}"
         yield _lost(pages.get(Worker) or pages[QueueState], text)
 
@@ -111,12 +113,12 @@ def _of_workers(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Warnin
     if not url:
         return
     if silent := len(diagnostic_problems.silent(workers)):
-        text = ngettext("%(number)s worker fell silent.", "%(number)s workers fell silent.", silent)
+        text = ngettext("%(number)s worker is unresponsive.", "%(number)s workers are unresponsive.", silent)
         yield _lost(url, text % {"number": formatting.number(silent)})
     if deaf := len(diagnostic_problems.deaf(workers)):
         text = ngettext(
-            "%(number)s worker hears no notifications and only polls.",
-            "%(number)s workers hear no notifications and only poll.",
+            "%(number)s worker is not receiving notifications and is polling only.",
+            "%(number)s workers are not receiving notifications and are polling only.",
             deaf,
         )
         yield _waiting(url, text % {"number": formatting.number(deaf)})
@@ -140,8 +142,8 @@ def _paused(pages: Pages, queues: Sequence[QueueStats]) -> Iterator[Warning]:
     for queue in diagnostic_problems.held_up(queues):
         number = queue.ready or queue.delayed
         text = ngettext(
-            "Queue %(queue)s is paused since %(time)s, and %(number)s job waits in it.",
-            "Queue %(queue)s is paused since %(time)s, and %(number)s jobs wait in it.",
+            "Queue %(queue)s has been paused since %(time)s, and %(number)s job is waiting in it.",
+            "Queue %(queue)s has been paused since %(time)s, and %(number)s jobs are waiting in it.",
             number.number,
         )
         told = {"queue": formatting.showable(queue.name), "number": formatting.count(number)}
@@ -153,7 +155,7 @@ def _paused(pages: Pages, queues: Sequence[QueueStats]) -> Iterator[Warning]:
 
 def _unknown(pages: Pages, paths: Sequence[str]) -> Iterator[Warning]:
     for path in paths:
-        text = gettext("%(task)s waits, and the code of this server does not have it.")
+        text = gettext("%(task)s has waiting jobs, but cannot be imported on this server.")
         url = f"{pages[Message]}?{urlencode({'q': path.encode('utf-8', 'replace')})}"
         yield _waiting(url, text % {"task": formatting.shortened(path, 200)})
 
@@ -173,7 +175,9 @@ def _of_streams(pages: Pages, alarms: Alarms | None) -> Iterator[Warning]:
     url = pages[StreamLog]
     if refusing := alarms.refusing:
         text = ngettext(
-            "A consumer group refuses to work: %(names)s.", "Consumer groups refuse to work: %(names)s.", len(refusing)
+            "A consumer group is halted because its cursor does not match the stream: %(names)s.",
+            "Consumer groups are halted because their cursors do not match the stream: %(names)s.",
+            len(refusing),
         )
         yield _lost(url, text % {"names": _names(refusing)})
     if paused := alarms.paused:
@@ -181,8 +185,8 @@ def _of_streams(pages: Pages, alarms: Alarms | None) -> Iterator[Warning]:
         yield _waiting(url, text % {"names": _names(paused)})
     if dead := alarms.dead:
         text = ngettext(
-            "%(number)s dead letter of a stream waits for a person.",
-            "%(number)s dead letters of streams wait for a person.",
+            "%(number)s dead letter in a stream needs attention.",
+            "%(number)s dead letters in streams need attention.",
             dead.number,
         )
         yield _waiting(url, text % {"number": formatting.count(dead)})
@@ -200,7 +204,7 @@ def _names(names: Sequence[str]) -> str:
 
 def _open(found: Found) -> Iterator[Warning]:
     for one in found.get("held") or ():
-        text = gettext("A transaction has been open for %(age)s, of process %(name)s (%(about)s).")
+        text = gettext("A transaction has been open for %(age)s in process %(name)s (%(about)s).")
         if one.prepared:
             text = gettext("A prepared transaction has been open for %(age)s: %(name)s (%(about)s).")
         told = {
@@ -214,5 +218,5 @@ def _open(found: Found) -> Iterator[Warning]:
 def _dead_rows(tables: Sequence[TableStats]) -> Iterator[Warning]:
     for table in filter(diagnostic_problems.lags, tables):
         told = {"table": table.name, "dead": formatting.number(table.dead), "live": formatting.number(table.live)}
-        text = gettext("%(table)s has %(dead)s dead rows beside %(live)s live ones: autovacuum lags behind.")
+        text = gettext("%(table)s has %(dead)s dead rows and %(live)s live rows. Autovacuum is not keeping up.")
         yield _waiting(DATABASE, text % told)

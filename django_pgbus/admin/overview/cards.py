@@ -67,7 +67,7 @@ def _parked(url: str, kinds: Sequence[Parked] | None) -> Card:
     if kinds is None:
         return _card(url, gettext("parked"), None)
     waits = [kind.oldest for kind in kinds if kind.oldest is not None]
-    note = gettext("oldest for %(age)s") % {"age": formatting.age(max(waits))} if waits else ""
+    note = gettext("oldest: %(age)s") % {"age": formatting.age(max(waits))} if waits else ""
     number = sum((kind.number for kind in kinds), Count(0))
     return _counted(url, lambda n: ngettext("parked", "parked", n), number, note)
 
@@ -86,7 +86,7 @@ def _workers(url: str, situation: Situation | None) -> Card:
 
 def _runs(url: str, points: Sequence[Point] | None) -> Cards:
     if points is None:
-        yield _card(url, gettext("finished a minute"), None)
+        yield _card(url, gettext("finished per minute"), None)
         yield _card(url, gettext("failures"), None)
         return
     whole = points[:-1]  # the last minute goes on
@@ -94,11 +94,13 @@ def _runs(url: str, points: Sequence[Point] | None) -> Cards:
     rate = sum(finished[-LATELY:]) / LATELY
     over = gettext("over the last five minutes")
     line = {"line": charts.sparkline(finished), "kind": "good"}
-    yield {**_card(url, gettext("finished a minute"), formatting.decimal(rate), over), **line}
+    yield {**_card(url, gettext("finished per minute"), formatting.decimal(rate), over), **line}
     failed = sum(point.failed + point.dead for point in points)
     number = failed + sum(point.succeeded for point in points)
     told = {"failed": formatting.number(failed), "number": formatting.number(number)}
-    note = gettext("%(failed)s of %(number)s in the last hour") % told if number else gettext("no run in the last hour")
+    note = (
+        gettext("%(failed)s of %(number)s in the last hour") % told if number else gettext("no runs in the last hour")
+    )
     line = {"line": charts.sparkline([point.failed + point.dead for point in whole]), "kind": "bad"}
     yield {
         **_card(url, gettext("failures"), formatting.percent(failed / number) if number else formatting.NOTHING, note),
@@ -128,5 +130,5 @@ def _counted(url: str, label: Callable[[int], str], number: Count | None, note: 
 
 def _card(url: str, label: str, number: str | None, note: str = "") -> Card:
     if number is None:
-        number, note = formatting.NOTHING, gettext("not read")
+        number, note = formatting.NOTHING, gettext("unavailable")
     return {"url": url, "label": label, "number": number, "note": note, "alarm": False}

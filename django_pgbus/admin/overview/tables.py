@@ -163,7 +163,7 @@ def _health(table: TableStats) -> dict[str, Any]:
     return {
         "name": formatting.showable(table.name),
         "kind": "waiting" if lags else "ready",
-        "state": gettext("many dead rows") if lags else gettext("in order"),
+        "state": gettext("many dead rows") if lags else gettext("healthy"),
         "live": formatting.number(table.live),
         "dead": formatting.number(table.dead),
         "vacuumed": "" if table.vacuumed is None else gettext("%(age)s ago") % {"age": formatting.age(table.vacuumed)},
@@ -179,7 +179,9 @@ def transaction(one: Held) -> dict[str, Any]:
         "about": formatting.showable(one.about),
         "age": formatting.age(one.seconds),
         "end": f"ROLLBACK PREPARED {_quoted(name)}" if one.prepared else f"SELECT pg_terminate_backend({name})",
-        "holds": gettext("keeps dead rows from going") if one.holds_snapshot else gettext("keeps what it has locked"),
+        "holds": gettext("prevents vacuum from removing dead rows")
+        if one.holds_snapshot
+        else gettext("still holds its locks"),
     }
 
 

@@ -49,7 +49,7 @@ class Chosen:
 class EntryDecision(StreamDecision):
     """One thing that may be done to failed entries that were chosen one by one."""
 
-    gone: ClassVar[Text] = _("Nothing was changed: the failed entries are not here any more, or none was chosen.")
+    gone: ClassVar[Text] = _("Nothing was changed: no failed entries were selected, or they no longer exist.")
 
     def find(self, query: QueryDict) -> Chosen | None:
         """Return those of the chosen entries that it may be done to, None if there is none."""
@@ -181,8 +181,8 @@ class RedriveDead(DeadDecision):
 
     name = "redrive_dead"
     permissions = (VIEW, "pgbus.redrive_entry")
-    label = _("Redrive dead")
-    gone = _("Nothing was changed: this group has no dead letter any more.")
+    label = _("Redrive dead letters")
+    gone = _("Nothing was changed: this group no longer has any dead letters.")
 
     def do(self, ids: Sequence[int], log: Log) -> int:
         """Redrive them."""
@@ -202,8 +202,8 @@ class DiscardDead(DeadDecision):
 
     name = "discard_dead"
     permissions = (VIEW, "pgbus.discard_entry")
-    label = _("Discard dead")
-    gone = _("Nothing was changed: this group has no dead letter any more.")
+    label = _("Discard dead letters")
+    gone = _("Nothing was changed: this group no longer has any dead letters.")
 
     def do(self, ids: Sequence[int], log: Log) -> int:
         """Discard them."""
@@ -256,8 +256,9 @@ def _ask_redrive(count: Count, group: str = "") -> dict[str, Any]:
     return {
         "title": title % number,
         "warning": _(
-            "A redriven entry is tried again at once, on its own, and its attempts start again. If its group keeps the "
-            "order of a key, later entries of its key have been handled meanwhile: it comes after them."
+            "Redriven entries are retried individually and immediately, and their attempt counts are reset. If the "
+            "group orders entries by key, later entries with the same key may already have been handled, so a "
+            "redriven entry runs out of order."
         ),
         "button": button % number,
     }
@@ -276,9 +277,9 @@ def _ask_discard(count: Count, group: str = "") -> dict[str, Any]:
     return {
         "title": title % number,
         "warning": _(
-            "The group counts a discarded entry as done with: its handler never gets it again, unless the group is "
-            "rewound. The entry itself stays in the stream as long as the stream keeps it. One that is being tried just "
-            "now stays here."
+            "The group treats a discarded entry as handled. Its handler will not receive the entry again unless the "
+            "group is rewound. The entry stays in the stream until retention removes it. Entries that are currently "
+            "running are not discarded."
         ),
         "button": button % number,
         "destroys": True,

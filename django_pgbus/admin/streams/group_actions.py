@@ -56,7 +56,7 @@ class StreamDecision(KeyDecision):
 class GroupDecision(StreamDecision):
     """One thing that may be decided about a group."""
 
-    gone: ClassVar[Text] = _("Nothing was changed: there is no such consumer group any more.")
+    gone: ClassVar[Text] = _("Nothing was changed: this consumer group no longer exists.")
 
     def find(self, query: QueryDict) -> Any:
         """Return the group, None if it is gone."""
@@ -75,8 +75,8 @@ class Pause(GroupDecision):
         return {
             "title": gettext("Pause group %(group)s of stream %(stream)s?") % found.named,
             "warning": _(
-                "Within a second no worker claims entries for it. What was claimed is finished; what comes waits until "
-                "somebody resumes the group, and retention keeps it for as long."
+                "Workers stop claiming entries for this group within a second, and finish the entries they have already "
+                "claimed. New entries wait until the group is resumed, and retention keeps them until then."
             ),
             "button": _("Pause group"),
         }
@@ -104,8 +104,8 @@ class Resume(GroupDecision):
         """Return what resuming does."""
         return {
             "title": gettext("Resume group %(group)s of stream %(stream)s?") % found.named,
-            "warning": _("Workers go on after the last entry it has claimed, at once."),
-            "stands": gettext("It is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
+            "warning": _("Workers continue immediately after the last entry that the group claimed."),
+            "stands": gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
             "button": _("Resume group"),
         }
 
@@ -118,7 +118,7 @@ class Resume(GroupDecision):
         except StreamDoesNotExist:
             yield str(self.gone), messages.WARNING
             return
-        yield gettext("Group %(group)s is resumed.") % found.named, messages.SUCCESS
+        yield gettext("Group %(group)s has been resumed.") % found.named, messages.SUCCESS
 
 
 class Override(StreamDecision):
@@ -127,7 +127,7 @@ class Override(StreamDecision):
     name = "override"
     permissions = (VIEW, "pgbus.override_retention")
     label = _("Retention")
-    gone = _("Nothing was changed: there is no such stream any more.")
+    gone = _("Nothing was changed: this stream no longer exists.")
 
     def find(self, query: QueryDict) -> StreamState | None:
         """Return the stream, None if it is gone."""
@@ -138,22 +138,24 @@ class Override(StreamDecision):
         named = {"stream": formatting.showable(found.name)}
         if found.drops_unhandled:
             return {
-                "title": gettext("Keep what is not handled in stream %(stream)s?") % named,
-                "warning": _("Retention drops an entry only once every group has handled it, however old it is."),
-                "button": _("Keep what is not handled"),
+                "title": gettext("Keep unhandled entries in stream %(stream)s?") % named,
+                "warning": _(
+                    "Retention will drop an entry only after every group has handled it, however old the entry is."
+                ),
+                "button": _("Keep unhandled entries"),
                 "hidden": [("drops", "no")],
             }
         late = [group for group in found.groups if group.lag]
         warning = gettext(
-            "Retention drops entries of stream %(stream)s that are past their age, whether or not every group has "
-            "handled them. A group that is behind never gets those. Nothing brings them back."
+            "Retention will drop the expired entries of stream %(stream)s even if some groups have not handled them. "
+            "A group that is behind will never receive those entries. This cannot be undone."
         )
         return {
-            "title": gettext("Drop what is past its age in stream %(stream)s, handled or not?") % named,
+            "title": gettext("Drop expired entries in stream %(stream)s even if they are unhandled?") % named,
             "warning": warning % named,
             "stern": True,
             "stands": _behind(late),
-            "button": _("Drop it, handled or not"),
+            "button": _("Drop expired entries"),
             "destroys": True,
             "hidden": [("drops", "yes")],
         }
@@ -165,9 +167,9 @@ class Override(StreamDecision):
     def carry_out(self, found: StreamState, form: QueryDict, log: Log) -> Iterator[Told]:
         """Write it down and log that, in one transaction."""
         drops = form["drops"] == "yes"
-        text = gettext("Retention keeps what is not handled.")
+        text = gettext("Retention now keeps unhandled entries.")
         if drops:
-            text = gettext("Retention drops what is past its age, handled or not.")
+            text = gettext("Retention now drops expired entries even if they are unhandled.")
         with transaction.atomic(using=database()):
             if (
                 StreamLog.objects.using(database())
@@ -204,7 +206,7 @@ def log_about(log: Log, stream: StreamState, text: str) -> None:
 
 def _behind(late: Sequence[GroupState]) -> str:
     if not late:
-        return gettext("No group is behind now.")
-    text = ngettext("Behind now: group %(names)s.", "Behind now: groups %(names)s.", len(late))
+        return gettext("No group is currently behind.")
+    text = ngettext("Currently behind: group %(names)s.", "Currently behind: groups %(names)s.", len(late))
     told = [f"{formatting.showable(group.name)} ({stream_labels.lag(group)})" for group in late[:NAMED]]
     return text % {"names": ", ".join(told) + (" …" if len(late) > NAMED else "")}

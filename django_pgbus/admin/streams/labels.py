@@ -18,41 +18,48 @@ NAMED: Final = 3
 SOON: Final = 30.0  # seconds in which a transaction ends that nobody needs to hear of
 
 REFUSALS: Final[dict[Refusal, Text]] = {
-    Refusal.FENCE: _("Its cursor was left by a version that settles positions by another rule."),
-    Refusal.EPOCH: _(
-        "Its cursor belongs to another log: the database was restored into another cluster, or the log was truncated "
-        "and began anew."
+    Refusal.FENCE: _(
+        "The group's cursor was written by a version that uses a different rule to decide which positions are final."
     ),
-    Refusal.HEAD: _("Its cursor is past the end of the log, which has lost entries: it may have been restored."),
+    Refusal.EPOCH: _(
+        "The group's cursor belongs to a different log. The database was restored into another cluster, or the "
+        "stream's log was truncated."
+    ),
+    Refusal.HEAD: _(
+        "The group's cursor is past the end of the stream's log. Entries were lost, possibly because a backup was "
+        "restored."
+    ),
 }
 
 
 def standing(stream: StreamState, group: GroupState, situation: Situation) -> Standing:
     """Return how a group stands."""
     if not group.begun:
-        return Standing(kind=Kind.WAITING, state=_("not begun"), reason=_("A worker gives it a cursor when it starts."))
+        return Standing(
+            kind=Kind.WAITING, state=_("not started"), reason=_("The group gets a cursor when its first worker starts.")
+        )
     if group.refusal is not None:
-        return Standing(kind=Kind.LOST, state=_("refuses"), reason=refusal(group))
+        return Standing(kind=Kind.LOST, state=_("halted"), reason=refusal(group))
     if group.paused_at is not None:
-        since = gettext("Paused %(time)s. What comes waits until somebody resumes it.")
+        since = gettext("Paused since %(time)s. New entries wait until the group is resumed.")
         return Standing(
             kind=Kind.WAITING, state=_("paused"), reason=since % {"time": formatting.clock(group.paused_at)}
         )
     if not _is_claimed(group) and not _is_followed(stream, group, situation):
         if group.lag:
-            why = _("Entries wait, and no running worker consumes this group.")
+            why = _("Entries are waiting, but no running worker consumes this group.")
             return Standing(kind=Kind.LOST, state=_("no worker"), reason=why)
-        why = _("No running worker consumes this group: what comes waits.")
+        why = _("No running worker consumes this group. New entries will wait.")
         return Standing(kind=Kind.WAITING, state=_("caught up, no worker"), reason=why)
     match group.holds:
         case (HeldByLease(lapsed=True), *_rest):
-            return Standing(kind=Kind.WAITING, state=_("worker silent"), reason="")
+            return Standing(kind=Kind.WAITING, state=_("worker unresponsive"), reason="")
         case (HeldByLease(), *_rest):
             return Standing(kind=Kind.RUNNING, state=_("working"), reason="")
         case (HeldByEntry(), *_rest):
-            return Standing(kind=Kind.WAITING, state=_("held by an entry"), reason="")
+            return Standing(kind=Kind.WAITING, state=_("blocked by an entry"), reason="")
         case (HeldByHole(proven=False), *_rest):
-            return Standing(kind=Kind.WAITING, state=_("waits for a transaction"), reason="")
+            return Standing(kind=Kind.WAITING, state=_("waiting for a transaction"), reason="")
     if group.lag:
         return Standing(kind=Kind.RUNNING, state=_("behind"), reason="")
     return Standing(kind=Kind.READY, state=_("caught up"), reason="")
@@ -61,7 +68,7 @@ def standing(stream: StreamState, group: GroupState, situation: Situation) -> St
 def attention(stream: StreamState, situation: Situation) -> Iterator[dict[str, str]]:
     """Return what a person has to know of a stream: by group, in a sentence, and the kind that colours it."""
     if not stream.has_log:
-        yield {"kind": "lost", "text": gettext("Its log is not there: `migrate` makes it.")}
+        yield {"kind": "lost", "text": gettext("The stream's log table does not exist. Run `migrate` to create it.")}
     for group in stream.groups:
         stands = standing(stream, group, situation)
         told = {"group": formatting.showable(group.name), "state": stands.state}
@@ -70,7 +77,7 @@ def attention(stream: StreamState, situation: Situation) -> Iterator[dict[str, s
         elif any(isinstance(hold, HeldByHole) and not hold.proven for hold in group.holds) and (
             group.lag_seconds is None or group.lag_seconds > SOON
         ):
-            yield {"kind": "waiting", "text": gettext("Group %(group)s waits for a transaction.") % told}
+            yield {"kind": "waiting", "text": gettext("Group %(group)s is waiting for a transaction.") % told}
         if group.dead:
             text = ngettext(
                 "Group %(group)s: %(number)s dead letter.",
@@ -80,7 +87,9 @@ def attention(stream: StreamState, situation: Situation) -> Iterator[dict[str, s
             yield {"kind": "waiting", "text": text % {**told, "number": formatting.count(group.dead)}}
     if pinned := stream.pinned_by:
         text = ngettext(
-            "Kept beyond its age for group %(names)s.", "Kept beyond its age for groups %(names)s.", len(pinned)
+            "Expired entries are being kept for group %(names)s.",
+            "Expired entries are being kept for groups %(names)s.",
+            len(pinned),
         )
         names = ", ".join(formatting.showable(group.name) for group in pinned[:NAMED]) + (
             " …" if len(pinned) > NAMED else ""
@@ -91,7 +100,7 @@ def attention(stream: StreamState, situation: Situation) -> Iterator[dict[str, s
 def refusal(group: GroupState) -> str:
     """Return why a group refuses, and what to do about it; `repair` says the command."""
     why = REFUSALS[group.refusal] if group.refusal else ""
-    stop = gettext("Stop its consumers and run:")  # xgettext does not look into f-strings
+    stop = gettext("Stop the group's workers and run:")  # xgettext does not look into f-strings
     return f"{why} {stop}"
 
 
@@ -146,11 +155,13 @@ def _is_followed(stream: StreamState, group: GroupState, situation: Situation) -
 def _held(hold: Hold, situation: Situation) -> str:
     match hold:
         case HeldByLease():
-            text = gettext("Entries after %(low)s to %(high)s are with worker %(worker)s since %(time)s.")
+            text = gettext(
+                "Worker %(worker)s has been handling the entries after %(low)s up to %(high)s since %(time)s."
+            )
             if hold.lapsed:
                 text = gettext(
-                    "Entries after %(low)s to %(high)s were with worker %(worker)s, whose lease ended %(until)s: the next "
-                    "that claims takes them."
+                    "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The "
+                    "next available worker will reclaim them."
                 )
             return text % {
                 "low": formatting.number(hold.low),
@@ -168,12 +179,12 @@ def _held(hold: Hold, situation: Situation) -> str:
 def _held_by_entry(hold: HeldByEntry) -> str:
     told = {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
     if hold.running:
-        return gettext("Entry %(position)s is being tried on its own.") % told
+        return gettext("Entry %(position)s is being handled individually.") % told
     if not hold.attempts:
-        return gettext("Entry %(position)s waits for its turn.") % told
-    text = gettext("Entry %(position)s has failed, and is tried again %(time)s.")
+        return gettext("Entry %(position)s is waiting for its turn.") % told
+    text = gettext("Entry %(position)s failed and will be retried at %(time)s.")
     if hold.due:
-        text = gettext("Entry %(position)s has failed, and is to be tried again since %(time)s.")
+        text = gettext("Entry %(position)s failed and has been due for a retry since %(time)s.")
     return text % told
 
 
@@ -181,17 +192,17 @@ def _held_by_hole(hold: HeldByHole) -> str:
     told = {"position": formatting.number(hold.position)}
     writer = hold.writer
     if hold.proven or writer is None:
-        return gettext("Position %(position)s was rolled back: the next claim passes it.") % told
+        return gettext("Position %(position)s was rolled back. The next claim will skip it.") % told
     if writer.gid:
         text = gettext(
-            "Position %(position)s is not committed. The oldest transaction that may do so is prepared, %(name)s of "
-            "database %(database)s%(age)s."
+            "Position %(position)s is not committed yet. The oldest transaction that could commit it is the prepared "
+            "transaction %(name)s in database %(database)s%(age)s."
         )
         told |= {"name": formatting.showable(writer.gid)}
     else:
         text = gettext(
-            "Position %(position)s is not committed. The oldest transaction that may do so is that of process %(pid)s in "
-            "database %(database)s%(who)s%(age)s."
+            "Position %(position)s is not committed yet. The oldest transaction that could commit it belongs to "
+            "process %(pid)s in database %(database)s%(who)s%(age)s."
         )
         told |= {"pid": str(writer.pid), "who": ""}
         if name := writer.application or writer.person:

@@ -173,8 +173,8 @@ class StreamsAdmin(KeyDecidingAdmin):
             "url": of_group,
             "path": shown_path(group.handler),
             "badges": [
-                *([gettext("in order of a key")] if group.keyed else []),
-                *([gettext("routes into queues")] if group.routes else []),
+                *([gettext("ordered by key")] if group.keyed else []),
+                *([gettext("routes to queues")] if group.routes else []),
             ],
             "importable": consumer_of(stream.name, group.name, group.handler) is not None,
             "standing": stream_labels.standing(stream, group, situation),
@@ -252,11 +252,11 @@ class StreamsAdmin(KeyDecidingAdmin):
     def _retention(self, request: HttpRequest, stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
         age = "" if stream.retention is None else formatting.age(stream.retention.total_seconds())
         if stream.retention is None:
-            rule = gettext("Every entry is kept: this stream declares no retention.")
+            rule = gettext("All entries are kept because this stream has no retention period.")
         elif stream.drops_unhandled:
-            rule = gettext("Entries are kept for %(age)s, then dropped, whether or not every group has handled them.")
+            rule = gettext("Entries are dropped after %(age)s, even if some groups have not handled them.")
         else:
-            rule = gettext("Entries are kept for %(age)s, and until every group has handled them.")
+            rule = gettext("Entries are kept for at least %(age)s, and until every group has handled them.")
         return {
             "rule": rule % {"age": age} if age else rule,
             "pins": [
@@ -269,7 +269,9 @@ class StreamsAdmin(KeyDecidingAdmin):
                 for pin in stats.pins(stream, parts)
             ],
             "override_url": self.decide_url(OVERRIDE, stream=stream.id) if self.may(request, OVERRIDE) else "",
-            "override": _("Keep what is not handled") if stream.drops_unhandled else _("Drop what is not handled"),
+            "override": _("Keep unhandled entries")
+            if stream.drops_unhandled
+            else _("Drop unhandled entries on expiry"),
         }
 
     # --- a failed entry -----------------------------------------------------------------------------------
@@ -336,7 +338,7 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
     oldest = ""
     if stream.oldest_seconds is not None:
         oldest = gettext("oldest %(age)s") % {"age": formatting.age(stream.oldest_seconds)}
-    yield {"label": _("entries kept, about"), "number": stream_labels.rounded(stream.entries), "note": oldest}
+    yield {"label": _("entries kept (estimate)"), "number": stream_labels.rounded(stream.entries), "note": oldest}
     parts = ngettext("%(number)s partition", "%(number)s partitions", stream.partitions.number)
     yield {
         "label": _("on disk"),
@@ -345,7 +347,7 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
     }
     age = formatting.age(worst.lag_seconds) if worst and worst.lag_seconds is not None else ""
     lag = formatting.number(max((group.lag for group in stream.groups), default=0))
-    note = gettext("oldest waits for %(age)s") % {"age": age} if age else ""
+    note = gettext("oldest has waited %(age)s") % {"age": age} if age else ""
     yield {"label": _("worst lag"), "number": lag, "note": note}
     waiting = sum((group.ready + group.running for group in stream.groups), Count(0))
     yield {"label": _("retrying"), "number": formatting.count(waiting), "url": "#failed" if waiting else ""}
@@ -361,7 +363,7 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
 def _state(entry: Failed | FailedEntry) -> tuple[Kind, Text]:
     """Return how an entry stands in a word or two, and the kind that colours them."""
     if entry.status == "ready" and not entry.attempts and not entry.failed_at:
-        return Kind.WAITING, _("waits") if entry.key is None else _("waits for its key")
+        return Kind.WAITING, _("waiting") if entry.key is None else _("waiting for its key")
     return STATUS.get(entry.status, (Kind.WAITING, entry.status))
 
 
@@ -379,13 +381,13 @@ def _when(entry: Failed | FailedEntry) -> str:
 
 def _lease(lease: LeaseState, group: str, situation: Situation) -> dict[str, Any]:
     return {
-        "range": gettext("after %(low)s to %(high)s")
+        "range": gettext("after %(low)s up to %(high)s")
         % {"low": formatting.number(lease.low), "high": formatting.number(lease.high)},
         "group": formatting.showable(group),
         "worker": formatting.showable(situation.name_of(lease.worker)),
         "claimed": formatting.clock(lease.claimed_at),
         "kind": "lost" if lease.lapsed else "running",
-        "state": (gettext("ended %(time)s") if lease.lapsed else gettext("beating until %(time)s"))
+        "state": (gettext("expired %(time)s") if lease.lapsed else gettext("valid until %(time)s"))
         % {"time": formatting.clock(lease.until)},
         "reclaims": formatting.number(lease.reclaims) if lease.reclaims > 0 else "",
     }

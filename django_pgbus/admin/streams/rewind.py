@@ -84,10 +84,10 @@ class Rewind(GroupDecision):
         entries = ngettext("%(number)s entry", "%(number)s entries", again.number) % {"number": number}
         told = {**group.named, "entries": entries, "position": formatting.number(found.position)}
         warning = gettext(
-            "Group %(group)s handles every entry after position %(position)s again: %(entries)s. What its handler did for "
-            "them is not undone and is done once more, unless the handler sees that it has been. Ranges that are being "
-            "handled now are not committed, and failed entries and dead letters after that position are forgotten, "
-            "since their entries come again."
+            "Group %(group)s will handle every entry after position %(position)s again (%(entries)s). The handler's "
+            "earlier effects are not undone, so they are repeated unless the handler is idempotent. Ranges that are "
+            "being handled now will not be committed. Failure records and dead letters after that position are "
+            "deleted, because their entries will be delivered again."
         )
         return {
             "title": gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % told,
@@ -122,11 +122,14 @@ class Rewind(GroupDecision):
             yield formatting.showable(str(error)), messages.ERROR
             return
         if not done:
-            yield gettext("Nothing was changed: group %(group)s has claimed nothing after it.") % told, messages.WARNING
+            yield (
+                gettext("Nothing was changed: group %(group)s has not claimed any entries after that position.") % told,
+                messages.WARNING,
+            )
             return
         text = ngettext(
-            "Group %(group)s was rewound to position %(position)s: %(number)s position is handled again.",
-            "Group %(group)s was rewound to position %(position)s: %(number)s positions are handled again.",
+            "Group %(group)s was rewound to position %(position)s: %(number)s position will be handled again.",
+            "Group %(group)s was rewound to position %(position)s: %(number)s positions will be handled again.",
             done,
         )
         yield text % {**told, "number": formatting.number(done)}, messages.SUCCESS
@@ -144,7 +147,7 @@ def _position(query: QueryDict, group: GroupState) -> tuple[int | None, str]:
             position = _number(query.get("position", "").strip())
             if position is not None and position < group.claimed:
                 return position, ""
-            error = gettext("Give a whole number from 0 to %(most)s.")
+            error = gettext("Enter a whole number from 0 to %(most)s.")
             return None, error % {"most": formatting.number(max(0, group.claimed - 1))}
     return None, ""
 
@@ -158,5 +161,5 @@ def _not_kept(stream: StreamState, position: int) -> str:
     first = stream.head + 1 if stream.oldest is None else stream.oldest
     if position + 1 >= first or first == 1:
         return ""
-    text = gettext("Entries before position %(first)s are not kept any more, so they do not come again.")
+    text = gettext("Entries before position %(first)s are no longer stored and will not be handled again.")
     return text % {"first": formatting.number(first)}

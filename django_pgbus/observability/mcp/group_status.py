@@ -9,9 +9,9 @@ from django_pgbus.observability.mcp import formatting
 from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal, StreamState
 
 REFUSALS: Final[dict[Refusal, str]] = {
-    Refusal.FENCE: "Its cursor was left by a version that settles positions by another rule.",
-    Refusal.EPOCH: "Its cursor belongs to another log: the database was restored elsewhere, or the log began anew.",
-    Refusal.HEAD: "Its cursor is past the end of the log, which has lost entries: it may have been restored.",
+    Refusal.FENCE: "The cursor was written by a version with a different rule for which positions are final.",
+    Refusal.EPOCH: "The cursor belongs to a different log. The database was restored elsewhere, or the log was reset.",
+    Refusal.HEAD: "The cursor is past the end of the log. Entries were lost, possibly because a backup was restored.",
 }
 
 
@@ -41,7 +41,7 @@ def holds(group: GroupState, situation: Situation) -> list[str]:
     """Return what keeps a group from going on, the lowest first."""
     if group.refusal is not None:
         return [
-            f"{REFUSALS[group.refusal]} Stop its workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
+            f"{REFUSALS[group.refusal]} Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         ]
     return [formatting.text_of(_held(hold, situation)) for hold in group.holds] if group.begun else []
 
@@ -53,17 +53,17 @@ def _held(hold: Hold, situation: Situation) -> str:
             if hold.lapsed:
                 ended = formatting.told(hold.until)
                 return (
-                    f"Entries after {low} to {high} were with worker {worker}, whose lease ended at {ended}: the next that "
-                    "claims takes them."
+                    f"The lease of worker {worker} on the entries after {low} up to {high} expired at {ended}. "
+                    "The next available worker will reclaim them."
                 )
-            return f"Entries after {low} to {high} are with worker {worker} since {since}."
+            return f"Worker {worker} has been handling the entries after {low} up to {high} since {since}."
         case HeldByEntry(position=position):
             if hold.running:
-                return f"Entry {position} is being tried on its own."
+                return f"Entry {position} is being handled individually."
             if not hold.attempts:
-                return f"Entry {position} waits for its turn."
+                return f"Entry {position} is waiting for its turn."
             when = f"{'since' if hold.due else 'at'} {formatting.told(hold.due_at)}"
-            return f"Entry {position} has failed, and is due again {when}."
+            return f"Entry {position} failed. Its retry is due {when}."
         case HeldByHole():
             return _held_by_hole(hold)
 
@@ -71,14 +71,14 @@ def _held(hold: Hold, situation: Situation) -> str:
 def _held_by_hole(hold: HeldByHole) -> str:
     writer = hold.writer
     if hold.proven or writer is None:
-        return f"Position {hold.position} was rolled back: the next claim passes it."
+        return f"Position {hold.position} was rolled back. The next claim will skip it."
     age = "" if writer.seconds is None else f", open for {formatting.age(writer.seconds)}"
     if writer.gid:
-        who = f"is prepared, {writer.gid} of database {writer.database}"
+        who = f"is the prepared transaction {writer.gid} in database {writer.database}"
     else:
         name = writer.application or writer.person
-        who = f"is that of process {writer.pid} in database {writer.database}{f' ({name})' if name else ''}"
-    return f"Position {hold.position} is not committed. The oldest transaction that may do so {who}{age}."
+        who = f"belongs to process {writer.pid} in database {writer.database}{f' ({name})' if name else ''}"
+    return f"Position {hold.position} is not committed yet. The oldest transaction that could commit it {who}{age}."
 
 
 def is_followed(stream: StreamState, group: GroupState, situation: Situation) -> bool:

@@ -125,7 +125,7 @@ def without_tables() -> Iterator[None]:
 @pytest.mark.usefixtures("without_tables")
 def test_missing_tables_are_named() -> None:
     assert "`manage.py migrate`" in refusal("pgbus_jobs")
-    assert "could not be looked at" in str(ask("pgbus_health")["reasons"])
+    assert "could not be read" in str(ask("pgbus_health")["reasons"])
 
 
 def test_a_database_that_is_away_is_said(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -174,7 +174,7 @@ def test_streams_say_what_holds_their_groups(places: Places) -> None:
     told = ask("pgbus_stream", name="ledger")
     (group,) = told["stream"]["groups"]
     assert (told["stream"]["head"], group["lag"], group["committed"]) == (9, 2, 7)
-    assert "Entries after 5 to 7 are with worker" in group["holds"][0]
+    assert "has been handling the entries after 5 up to 7" in group["holds"][0]
     assert [(lease["low"], lease["high"]) for lease in told["leases"]] == [(5, 7)]
     assert [(entry["position"], entry["status"]) for entry in told["failed"]] == [(3, "dead")]
     assert "ledger" in [stream["name"] for stream in ask("pgbus_streams")["streams"]]
@@ -290,7 +290,7 @@ def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted
 def test_answers_are_english_whatever_the_language(places: Places) -> None:
     with translation.override("de"):
         answered = ask("pgbus_why", id=places.delayed.pk)["answer"]
-    assert answered[0] == "It was enqueued for a later time."
+    assert answered[0] == "The job is scheduled for a later time."
 
 
 def test_throughput_says_what_insights_say(places: Places) -> None:

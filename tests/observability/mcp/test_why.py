@@ -31,7 +31,7 @@ def why(job: Any) -> Any:
 def test_ready_and_the_next() -> None:
     rows.a_worker()
     told = why(rows.a_message())
-    assert "The next free worker takes it when its turn comes." in told["answer"]
+    assert "The job is waiting for the next free worker." in told["answer"]
     assert "It is the next of its queue." in told["answer"]
     assert (told["waits"], told["ahead"], told["next_attempt"], told["max_attempts"]) == (
         True,
@@ -56,7 +56,7 @@ def test_a_paused_queue() -> None:
     lifecycle.pause_queue("default", by="anna")
     told = why(rows.a_message())
     assert told["standing"] == "queue paused"
-    assert "Queue default is paused: no worker takes anything from it until it is resumed." in told["answer"]
+    assert "Queue default is paused. Workers will not claim its jobs until it is resumed." in told["answer"]
     assert "was paused by anna at" in told["answer"]
     assert told["may_press"] == ["Resume", "Discard"]
 
@@ -72,14 +72,14 @@ def test_no_worker() -> None:
 def test_a_suspect_and_a_retry_in_line() -> None:
     rows.a_worker()
     told = why(rows.a_message(suspect=True, attempts=2))
-    assert "alone: the process that ran it before ended or fell silent" in told["answer"]
+    assert "exited or stopped responding. The job will be rerun in isolation" in told["answer"]
     assert "The next run is attempt 3 of 5." in told["answer"]
 
 
 def test_running() -> None:
     worker = rows.a_worker()
     told = why(rows.a_running(worker.id))
-    assert "It runs on shop-1." in told["answer"]
+    assert "The job is running on worker shop-1." in told["answer"]
     assert "Its lease lasts, unless it is renewed, until" in told["answer"]
     assert "This is attempt 1 of 5." in told["answer"]
     assert (told["waits"], told["worker"], told["may_press"]) == (
@@ -93,21 +93,21 @@ def test_running() -> None:
 def test_a_worker_that_fell_silent() -> None:
     rows.a_worker()
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2)))
-    assert told["standing"] == "worker silent"
-    assert "fell silent. The job goes back into the line and runs again." in told["answer"]
+    assert told["standing"] == "worker unresponsive"
+    assert "stopped responding. The job will be requeued and run again." in told["answer"]
     assert "Its lease ended" in told["answer"]
 
 
 def test_a_worker_that_fell_silent_and_nobody_else_who_would_run_it() -> None:
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2)))
-    assert "no other serves queue default. The job runs again as soon as one does." in told["answer"]
+    assert "no other worker serves queue default. The job will run again as soon as one does." in told["answer"]
     assert "Start a worker: manage.py runworker" in told["answer"]
 
 
 def test_what_is_to_be_discarded_does_not_run_again_when_its_worker_fell_silent() -> None:
     rows.a_worker()
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2), discard_requested=True))
-    assert "The job is discarded and does not run again." in told["answer"]
+    assert "The job will be discarded and will not run again." in told["answer"]
 
 
 # --- later ---------------------------------------------------------------------------------------------
@@ -116,7 +116,7 @@ def test_what_is_to_be_discarded_does_not_run_again_when_its_worker_fell_silent(
 def test_a_time_that_has_not_come() -> None:
     rows.a_worker()
     told = why(rows.a_delayed())
-    assert "It was enqueued for a later time." in told["answer"]
+    assert "The job is scheduled for a later time." in told["answer"]
     assert re.search(r"It is due in (2 h 0|1 h 59) min, at \d{4}-", told["answer"])
     assert told["due_in_seconds"] == pytest.approx(7200, abs=60)
     assert told["may_press"] == ["Run now", "Discard"]
@@ -125,17 +125,17 @@ def test_a_time_that_has_not_come() -> None:
 def test_a_retry() -> None:
     rows.a_worker()
     told = why(rows.a_delayed(reason="retry", attempts=2, due_at=rows.now() + timedelta(seconds=50)))
-    assert "Its last attempt failed; it is tried again at the time it is due." in told["answer"]
+    assert "The last attempt failed. The job will be retried when it is due." in told["answer"]
     assert "The next run is attempt 3 of 5." in told["answer"]
     assert told["next_attempt"] == 3
 
 
 def test_snoozed_and_overdue() -> None:
     past = rows.now() - timedelta(minutes=3)
-    assert "no running worker moves it into the line" in why(rows.a_delayed(due_at=past))["answer"]
+    assert "no worker is running to move it to its queue" in why(rows.a_delayed(due_at=past))["answer"]
     rows.a_worker()
     assert "It is due since 3 min" in why(rows.a_delayed(due_at=past))["answer"]
-    assert "It asked to be run later" in why(rows.a_delayed(reason="snoozed"))["answer"]
+    assert "The job asked to run later" in why(rows.a_delayed(reason="snoozed"))["answer"]
 
 
 # --- parked --------------------------------------------------------------------------------------------
@@ -219,7 +219,7 @@ def test_behind_a_batch() -> None:
 def test_parked_until_it_is_due() -> None:
     rows.a_worker()
     told = why(rows.a_parked(due_at=rows.now() + timedelta(hours=1)))
-    assert "It is parked until it is due" in told["answer"]
+    assert "The job is parked until it is due" in told["answer"]
     assert told["ahead"] is None
     assert told["may_press"] == ["Run now", "Discard"]
 
@@ -227,7 +227,7 @@ def test_parked_until_it_is_due() -> None:
 def test_parked_and_paused() -> None:
     lifecycle.pause_queue("default")
     told = why(rows.a_parked())
-    assert "the job is passed over until it is resumed" in told["answer"]
+    assert "The job stays parked until the queue is resumed" in told["answer"]
     assert told["may_press"][0] == "Resume"
 
 
