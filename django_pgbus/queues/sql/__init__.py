@@ -1,0 +1,94 @@
+"""
+The SQL statements for the messages, delayed, archive and dead-letter tables. Use them as `sql.CLAIM`.
+
+- `enqueueing`: insert jobs and move due ones.
+- `claiming`: poll, claim, and renew leases.
+- `settling`: store outcomes.
+- `requeueing`: requeue jobs whose delivery ended without an outcome.
+- `operations`: discard, redrive, pause and resume.
+- `maintenance`: levels, notifications and retention.
+
+Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Settling a job may wait for a heartbeat or a claim
+on the same row, and each of those is one short statement. These statements wait for an application's transaction only when
+that transaction has locked the job, for example by discarding it.
+
+A worker identifies its delivery by job id, delivery number and `claimed_at` (see `Token` in message.py). Timestamps that are
+sent or returned once per job are microseconds since 1970 (see postgres/timestamps.py), which a float8 holds exactly.
+
+A `server` column changes whenever commits may have been lost. It combines the postmaster's start time, which
+changes on failover and restart, with the reset time of the statistics, which changes on crash recovery (the postmaster
+survives that). Any role may read both.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` only steer the query planner. See `Statement` for the reason.
+"""
+
+from django_pgbus.queues.sql.claiming import CLAIM, LEASE_STATES, LEASES, LOCK_LEASED, LOCK_QUIET, POLL, RENEW
+from django_pgbus.queues.sql.enqueueing import MOVE_DUE, RUN_NOW, SEND, SEND_LATER, SEND_MANY
+from django_pgbus.queues.sql.maintenance import (
+    ANNOUNCE_LEVELS,
+    FIND_DELAYED_QUEUES,
+    FIND_LEVELS,
+    FORGET_LEVELS,
+    NOTIFY,
+    NOTIFY_ONE,
+    PURGE_ARCHIVE,
+    PURGE_DEAD_LETTERS,
+)
+from django_pgbus.queues.sql.operations import (
+    DELETE_DEAD,
+    DISCARD_DEAD,
+    DISCARD_DELAYED,
+    DISCARD_READY,
+    LOCK_DEAD,
+    MARK_DISCARD,
+    PAUSE,
+    REDRIVE,
+    RESUME,
+    RUNNING_AS_SEEN,
+    WAITING_OR_RUNNING,
+)
+from django_pgbus.queues.sql.requeueing import HELD_BY, RELEASE_LAPSED, RETURN_TO_LINE, SETTLE_MARKED
+from django_pgbus.queues.sql.settling import GIVE_UP, PUT_OFF, SETTLED, SKIP, SUCCEED
+
+__all__ = [
+    "ANNOUNCE_LEVELS",
+    "CLAIM",
+    "DELETE_DEAD",
+    "DISCARD_DEAD",
+    "DISCARD_DELAYED",
+    "DISCARD_READY",
+    "FIND_DELAYED_QUEUES",
+    "FIND_LEVELS",
+    "FORGET_LEVELS",
+    "GIVE_UP",
+    "HELD_BY",
+    "LEASES",
+    "LEASE_STATES",
+    "LOCK_DEAD",
+    "LOCK_LEASED",
+    "LOCK_QUIET",
+    "MARK_DISCARD",
+    "MOVE_DUE",
+    "NOTIFY",
+    "NOTIFY_ONE",
+    "PAUSE",
+    "POLL",
+    "PURGE_ARCHIVE",
+    "PURGE_DEAD_LETTERS",
+    "PUT_OFF",
+    "REDRIVE",
+    "RELEASE_LAPSED",
+    "RENEW",
+    "RESUME",
+    "RETURN_TO_LINE",
+    "RUNNING_AS_SEEN",
+    "RUN_NOW",
+    "SEND",
+    "SEND_LATER",
+    "SEND_MANY",
+    "SETTLED",
+    "SETTLE_MARKED",
+    "SKIP",
+    "SUCCEED",
+    "WAITING_OR_RUNNING",
+]

@@ -1,0 +1,248 @@
+"""Find and claim ready jobs, and renew, read and lock their leases."""
+
+from django_pgbus.postgres import Statement
+
+# Locks exactly what it returns: nothing above the inner LIMIT sorts, and the outer LIMIT stops the inner one.
+# A suspect starts as soon as it is claimed, so it is marked as started here (semantics 2.4).
+CLAIM = Statement(
+    sql="""
+    UPDATE pgbus_messages AS message
+    SET leased_until = statement_timestamp() + %(lease)s::interval,
+        delivery = message.delivery + 1,
+        attempts = message.attempts + 1,
+        started = message.suspect,
+        claimed_at = statement_timestamp(),
+        worker = %(worker)s::uuid
+    WHERE message.ctid = ANY (ARRAY(
+        SELECT free.ctid
+        FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[], %(floors)s::bigint[])
+             AS level (queue, priority, suspect, floor)
+        CROSS JOIN LATERAL (
+            SELECT candidate.ctid
+            FROM pgbus_messages AS candidate
+            WHERE candidate.queue = level.queue
+              AND candidate.priority = level.priority
+              AND candidate.suspect = level.suspect
+              AND candidate.position > level.floor
+              AND candidate.leased_until IS NULL
+            ORDER BY candidate.position
+            LIMIT %(limit)s::int
+            FOR NO KEY UPDATE SKIP LOCKED
+        ) AS free
+        LIMIT %(limit)s::int
+    ))
+    RETURNING message.position, message.id, message.queue, message.priority, message.suspect, message.delivery,
+              message.attempts, message.task, message.backend, message.payload::text, message.errors::text,
+              (extract(epoch FROM message.enqueued_at) * 1000000)::bigint AS enqueued_at,
+              message.constraints::text, message.batch_id, message.event_id, message.topic,
+              extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited,
+              (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at,
+              CASE WHEN message.event_id IS NOT NULL THEN (
+                  SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                                   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))
+              ) END AS server
+    """,
+    locks=("messages",),
+)
+
+# Once a second per process, in one statement: where to look, what is paused, when the next delayed task is due,
+# and the full look over what stands between base and floor (all levels with their floor, empty when not due).
+# The snapshot row carries what moves the base: this snapshot's xmin, and a transaction id taken after the snapshot
+# when the floors have moved since the last mark (an idle worker takes none). In its `queue` column it names the server,
+# with the OID of the sequence, which changes when a dump is restored.
+POLL = Statement(
+    sql="""
+    SELECT 'snapshot' AS kind,
+           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
+                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
+                     'pgbus_position'::regclass::oid) AS queue,
+           NULL::smallint AS priority,
+           NULL::boolean AS suspect,
+           pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS id,
+           CASE WHEN %(mark)s::boolean THEN pg_current_xact_id()::text::bigint END AS position,
+           -- A sequence that was never used says 1, which it has not given yet.
+           (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
+    UNION ALL
+    SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
+           CASE WHEN state.paused_at IS NULL THEN 0 ELSE 1 END
+    FROM (
+        SELECT queue, priority, suspect
+        FROM pgbus_levels
+        ORDER BY queue, priority DESC, suspect
+        LIMIT 10000
+    ) AS level
+    LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue
+    UNION ALL
+    SELECT 'paused', stopped.queue, NULL, NULL, NULL, NULL, NULL
+    FROM (
+        SELECT queue
+        FROM pgbus_queue_states
+        WHERE paused_at IS NOT NULL
+        ORDER BY queue
+        LIMIT 10000
+    ) AS stopped
+    UNION ALL
+    SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
+           extract(epoch FROM soonest.due_at - statement_timestamp())::float8
+    FROM unnest(%(queues)s::text[]) AS mine (queue)
+    CROSS JOIN LATERAL (
+        SELECT waiting.due_at
+        FROM pgbus_delayed AS waiting
+        WHERE waiting.queue = mine.queue
+        ORDER BY waiting.due_at
+        LIMIT 1
+    ) AS soonest
+    UNION ALL
+    SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
+           extract(epoch FROM soonest.due_at - statement_timestamp())::float8
+    FROM unnest(%(queues)s::text[]) AS mine (queue)
+    CROSS JOIN LATERAL (
+        SELECT parked.due_at
+        FROM pgbus_blocked_executions AS parked
+        WHERE parked.queue = mine.queue
+          AND parked.due_at IS NOT NULL
+        ORDER BY parked.due_at
+        LIMIT 1
+    ) AS soonest
+    UNION ALL
+    SELECT 'below', level.queue, level.priority, level.suspect, live.id, live.position,
+           CASE
+               WHEN live.leased_until IS NULL THEN 0
+               WHEN live.leased_until < statement_timestamp()
+                    AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval THEN 2
+               ELSE 1
+           END
+    FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
+                %(bases)s::bigint[], %(floors)s::bigint[])
+         AS level (queue, priority, suspect, base, floor)
+    CROSS JOIN LATERAL (
+        SELECT message.id, message.position, message.leased_until
+        FROM pgbus_messages AS message
+        WHERE message.queue = level.queue
+          AND message.priority = level.priority
+          AND message.suspect = level.suspect
+          AND message.position > level.base
+          AND message.position <= level.floor
+        ORDER BY message.position
+        LIMIT 5000
+    ) AS live
+    UNION ALL
+    SELECT 'above', level.queue, level.priority, level.suspect, live.id, live.position,
+           CASE WHEN live.leased_until IS NULL THEN 0 WHEN live.lapsed THEN 2 ELSE 1 END
+    FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
+                %(bases)s::bigint[], %(floors)s::bigint[])
+         AS level (queue, priority, suspect, base, floor)
+    CROSS JOIN LATERAL (
+        SELECT scanned.id, scanned.position, scanned.leased_until, scanned.lapsed
+        FROM (
+            SELECT message.id, message.position, message.leased_until, message.place,
+                   message.leased_until < statement_timestamp()
+                       AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS lapsed,
+                   row_number() OVER (PARTITION BY message.leased_until IS NULL ORDER BY message.position) AS nth
+            FROM (
+                SELECT line.id, line.position, line.leased_until,
+                       row_number() OVER (ORDER BY line.position) AS place
+                FROM pgbus_messages AS line
+                WHERE line.queue = level.queue
+                  AND line.priority = level.priority
+                  AND line.suspect = level.suspect
+                  AND line.position > level.floor
+                ORDER BY line.position
+                LIMIT 1000
+            ) AS message
+        ) AS scanned
+        -- The first that is free, those that lapsed, and the last one read: behind it nothing is known.
+        WHERE (scanned.leased_until IS NULL AND scanned.nth = 1)
+           OR scanned.lapsed
+           OR scanned.place = 1000
+    ) AS live
+    UNION ALL
+    SELECT 'held', message.queue, message.priority, message.suspect, message.id, message.position,
+           CASE
+               WHEN message.leased_until IS NULL THEN 0
+               WHEN message.leased_until < statement_timestamp()
+                    AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval THEN 2
+               ELSE 1
+           END
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(held)s::bigint[])
+    """
+)
+
+# One statement per process and beat. A lapsed lease is never renewed, but for the time after a restart of
+# PostgreSQL in which no lease counts as lapsed.
+RENEW = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT message.id, held.started
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(started)s::boolean[])
+             AS held (id, delivery, claimed_at, started)
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
+        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+          AND (message.leased_until > statement_timestamp()
+               OR (message.leased_until IS NOT NULL
+                   AND statement_timestamp() < pg_postmaster_start_time() + %(lease)s::interval))
+        FOR NO KEY UPDATE OF message SKIP LOCKED
+    )
+    UPDATE pgbus_messages AS message
+    SET leased_until = statement_timestamp() + %(lease)s::interval,
+        started = message.started OR mine.started
+    FROM mine
+    WHERE message.id = ANY (ARRAY[mine.id])
+    RETURNING message.id, message.discard_requested
+    """,
+    locks=("messages",),
+)
+
+LEASES = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
+           message.leased_until IS NOT NULL AS leased
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    """
+)
+
+# Which of these deliveries are still leased, by their index. With `patience` nothing in this transaction waits longer
+# for a lock: it is set before the first row comes out, and with it before the first is locked.
+LOCK_LEASED = Statement(
+    sql="""
+    WITH patience AS MATERIALIZED (
+        SELECT set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
+    )
+    SELECT held.nth - 1 AS index
+    FROM patience
+    CROSS JOIN pgbus_messages AS message
+    JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+         WITH ORDINALITY AS held (id, delivery, claimed_at, nth) ON held.id = message.id
+    WHERE message.id = ANY (%(ids)s::bigint[])
+      AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+      AND message.leased_until IS NOT NULL
+    ORDER BY message.id
+    FOR UPDATE OF message
+    """,
+    locks=("messages",),
+)
+
+# Before something is taken from a holder: who is locked is alive, or is being settled.
+LOCK_QUIET = Statement(
+    sql="""
+    SELECT message.id
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    ORDER BY message.id
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("messages",),
+)
+
+LEASE_STATES = Statement(
+    sql="""
+    SELECT message.id, message.delivery, message.started, message.leased_until IS NOT NULL AS leased,
+           message.leased_until < statement_timestamp()
+               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS lapsed
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    ORDER BY message.id
+    """
+)

@@ -1,0 +1,195 @@
+"""An operator's actions: discard, redrive, pause and resume."""
+
+from django_pgbus.postgres import Statement
+
+DISCARD_READY = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.leased_until IS NULL
+        ORDER BY message.id
+        FOR UPDATE OF message
+    ), gone AS (
+        DELETE FROM pgbus_messages AS message
+        WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
+                  message.delivery, message.attempts, message.errors, message.constraints, message.batch_id,
+                  message.event_id, message.topic, message.enqueued_at
+    )
+    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                               constraints, batch_id, event_id, topic, enqueued_at, outcome)
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+           event_id, topic, enqueued_at, 'discarded'
+    FROM gone
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery
+    """,
+    locks=("messages",),
+)
+
+DISCARD_DELAYED = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT delayed.id
+        FROM pgbus_delayed AS delayed
+        WHERE delayed.id = ANY (%(ids)s::bigint[])
+        ORDER BY delayed.id
+        FOR UPDATE OF delayed
+    ), gone AS (
+        DELETE FROM pgbus_delayed AS delayed
+        WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
+                  delayed.delivery, delayed.attempts, delayed.errors, delayed.constraints, delayed.batch_id,
+                  delayed.event_id, delayed.topic, delayed.enqueued_at
+    )
+    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                               constraints, batch_id, event_id, topic, enqueued_at, outcome)
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+           event_id, topic, enqueued_at, 'discarded'
+    FROM gone
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery
+    """,
+    locks=("delayed",),
+)
+
+MARK_DISCARD = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.leased_until IS NOT NULL
+        ORDER BY message.id
+        FOR NO KEY UPDATE OF message
+    )
+    UPDATE pgbus_messages AS message
+    SET discard_requested = true
+    WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
+    RETURNING message.id
+    """,
+    locks=("messages",),
+)
+
+# What a worker has, as a person saw it: not what was claimed since, nor what is being discarded.
+RUNNING_AS_SEEN = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+      AND message.leased_until IS NOT NULL
+      AND NOT message.discard_requested
+      AND (%(seen_at)s::timestamptz IS NULL OR message.claimed_at <= %(seen_at)s::timestamptz)
+    ORDER BY message.id
+    """
+)
+
+WAITING_OR_RUNNING = Statement(
+    sql="""
+    SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
+    ORDER BY id
+    """
+)
+
+# The delivery number goes on rising and the attempts start again; the history stays. A batch that it was a member of has
+# counted it as failed, once and for all: it is no member any more.
+REDRIVE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT letter.id
+        FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (%(ids)s::bigint[])
+        ORDER BY letter.id
+        FOR UPDATE OF letter
+    ), gone AS (
+        DELETE FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
+                  letter.delivery, letter.errors, letter.constraints, letter.event_id, letter.topic, letter.enqueued_at
+    )
+    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                constraints, event_id, topic, enqueued_at)
+    SELECT id, queue, priority, task, backend, payload, delivery + 1, 0, errors, constraints,
+           event_id, topic, enqueued_at
+    FROM gone
+    ORDER BY id
+    RETURNING id, queue, priority, suspect, position
+    """,
+    locks=("dead_letters",),
+    again=("dead_letters",),
+)
+
+LOCK_DEAD = Statement(
+    sql="""
+    SELECT letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload::text AS payload,
+           letter.delivery, letter.errors::text AS errors, letter.constraints::text AS constraints, letter.enqueued_at,
+           letter.batch_id, letter.event_id, letter.topic
+    FROM pgbus_dead_letters AS letter
+    WHERE letter.id = ANY (%(ids)s::bigint[])
+    ORDER BY letter.id
+    FOR UPDATE OF letter
+    """,
+    locks=("dead_letters",),
+)
+
+DELETE_DEAD = Statement(
+    sql="""
+    DELETE FROM pgbus_dead_letters
+    WHERE id = ANY (%(ids)s::bigint[])
+    """,
+    locks=("dead_letters",),
+    again=("dead_letters",),
+)
+
+DISCARD_DEAD = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT letter.id
+        FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (%(ids)s::bigint[])
+        ORDER BY letter.id
+        FOR UPDATE OF letter
+    ), gone AS (
+        DELETE FROM pgbus_dead_letters AS letter
+        WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
+                  letter.delivery, letter.attempts, letter.errors,
+                  letter.constraints, letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at, letter.worker,
+                  letter.started_at
+    )
+    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                               constraints, batch_id, event_id, topic, enqueued_at, outcome, note, worker, started_at)
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+           event_id, topic, enqueued_at,
+           'discarded', 'It was a dead letter.', worker, started_at
+    FROM gone
+    RETURNING id
+    """,
+    locks=("dead_letters",),
+)
+
+PAUSE = Statement(
+    sql="""
+    INSERT INTO pgbus_queue_states AS state (queue, paused_at, paused_by)
+    VALUES (%(queue)s::text, statement_timestamp(), %(by)s::text)
+    ON CONFLICT (queue) DO UPDATE
+    SET paused_at = coalesce(state.paused_at, excluded.paused_at),
+        paused_by = CASE WHEN state.paused_at IS NULL THEN excluded.paused_by ELSE state.paused_by END
+    """,
+    locks=("queue_states",),
+)
+
+RESUME = Statement(
+    sql="""
+    UPDATE pgbus_queue_states
+    SET paused_at = NULL,
+        paused_by = ''
+    WHERE queue = %(queue)s::text
+      AND paused_at IS NOT NULL
+    """,
+    locks=("queue_states",),
+)
