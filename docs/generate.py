@@ -719,7 +719,8 @@ def layers() -> str:
 
 def transitions() -> str:
     """Return every way a task enters, moves in or leaves the system, and how a batch begins and ends."""
-    homes = (PACKAGE / "tasks/lifecycle/__init__.py", PACKAGE / "tasks/batching/finish.py")
+    modules = ("enqueueing", "acquiring", "completing", "releasing", "recovery", "operations")
+    homes = (*(PACKAGE / f"tasks/lifecycle/{name}.py" for name in modules), PACKAGE / "tasks/batching/finish.py")
     rows = []
     for function in (node for home in homes for node in ast.parse(home.read_text(encoding="utf-8")).body):
         if not isinstance(function, ast.FunctionDef) or function.name.startswith("_"):

@@ -193,7 +193,7 @@ def pairs(*deliveries: Any) -> list[tuple[int, int]]:
     return [(d.id, d.delivery) for d in deliveries]
 
 
-# One case for each public function of `tasks/lifecycle.py`; a function without one fails below.
+# One case for each public function of `tasks.lifecycle`; a function without one fails below.
 CALLS: dict[str, Callable[[World], Any]] = {
     "enqueue": lambda w: lifecycle.enqueue(work(due=timedelta(hours=1))),
     "enqueue_many": lambda w: lifecycle.enqueue_many(work(), ["{}"] * 3),
@@ -245,7 +245,7 @@ OF_EVENTS: dict[str, Callable[[World], Any]] = {
 FUNCTIONS = {
     name: value
     for name, value in vars(lifecycle).items()
-    if inspect.isfunction(value) and value.__module__ == lifecycle.__name__ and not name.startswith("_")
+    if inspect.isfunction(value) and value.__module__.startswith(lifecycle.__name__) and not name.startswith("_")
 }
 
 

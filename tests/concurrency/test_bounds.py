@@ -12,8 +12,11 @@ from django_pgbus.concurrency import slots as slots_module
 from django_pgbus.concurrency import sql, sweeps
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sweeps as tasks_sweeps
+from django_pgbus.tasks.lifecycle import operations, releasing
 from django_pgbus.tasks.sweeps import GoOn, SemaphoreForgetter, SlotReaper
 from tests import constrained
 from tests.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
@@ -82,7 +85,7 @@ def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
 
 
 def test_what_is_too_much_for_a_callers_look_the_sweep_lets_in(monkeypatch):
-    monkeypatch.setattr(lifecycle, "CHUNK", 2)
+    monkeypatch.setattr(releasing, "CHUNK", 2)
     enqueue_many(one, [((f"key-{number}",), {}) for number in range(5)])
     assert len(slots()) == 2
     while GoOn().sweep():
@@ -108,7 +111,7 @@ def test_waiters_that_find_no_slot_are_passed_over_a_bounded_number_of_times(mon
     waiting = [enqueue(alone, "k") for _ in range(3)]
     claim_and_pick_up()
     assert parked() == waiting
-    monkeypatch.setattr(lifecycle, "WAITERS", 1)
+    monkeypatch.setattr(releasing, "WAITERS", 1)
     succeed(holder)
     assert [state(id) for id in waiting] == ["ready", "parked", "parked"]
 
@@ -121,7 +124,7 @@ def test_discard_parked_takes_a_batch_at_a_time(monkeypatch, counted):
         for number in range(5):
             ids.append(enqueue(unique_and_one, f"{number}"))
         BlockedExecution.objects.update(key="limit-a", semaphore="limit-a")
-    monkeypatch.setattr(lifecycle, "DISCARDS", 2)
+    monkeypatch.setattr(operations, "DISCARDS", 2)
     sizes = counted("DISCARD", "ids")
     assert concurrency.discard_parked("limit-a") == 5
     assert sizes == [2, 2, 1]
@@ -178,7 +181,7 @@ def test_a_task_without_constraints_costs_nothing_more(django_assert_num_queries
     noop.enqueue()
     with django_assert_num_queries(1):
         noop.enqueue()
-    (delivery,) = lifecycle.claim(lifecycle.Line(), [lifecycle.Level("default", 0)], 1, "0" * 32, 30.0)
+    (delivery,) = lifecycle.claim(Line(), [Level("default", 0)], 1, "0" * 32, 30.0)
     with django_assert_num_queries(1):
         succeed(delivery)
     assert Message.objects.count() == 1

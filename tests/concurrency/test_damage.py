@@ -19,6 +19,7 @@ from tests import constrained
 from tests.constrained import alone, enqueue, one, one_or_error, parked, run, two
 from tests.jobs import noop
 from tests.line import COMMITTED, claim, give_up, state, succeed
+from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
 from tests.sessions import until
 
@@ -63,7 +64,7 @@ def test_a_damaged_message_fails_as_an_attempt_and_keeps_nobody_from_running(doc
 @COMMITTED
 @pytest.mark.parametrize("document", list(DAMAGED.values())[:5], ids=list(DAMAGED)[:5])
 def test_a_damaged_parked_job_stops_no_promotion(document, monkeypatch):
-    monkeypatch.setattr(lifecycle, "let_in", lambda *args: 0)
+    patch_lifecycle(monkeypatch, "let_in", lambda *args: 0)
     bad, good = enqueue(one, "a"), enqueue(one, "b")
     monkeypatch.undo()
     BlockedExecution.objects.filter(id=bad).update(constraints=json.dumps(document))

@@ -10,6 +10,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
+from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.sweeps import GoOn
 from tests.constrained import (
@@ -69,7 +70,7 @@ def test_the_best_priority_goes_first_then_the_oldest():
     low, high, old = enqueue(one, "a"), int(one.using(priority=5).enqueue("a").id), enqueue(one, "a")
     order = []
     for _ in range(4):
-        delivery = run(levels=[*(lifecycle.Level("default", p) for p in (5, 0))])
+        delivery = run(levels=[*(Level("default", p) for p in (5, 0))])
         order.append(delivery.id)
         succeed(delivery)
     assert order[1:] == [high, low, old]

@@ -40,6 +40,7 @@ from tests.constrained import (
     unique_and_one,
 )
 from tests.line import COMMITTED, LEASE, claim, fail, give_up, hand_back, release, snooze, succeed
+from tests.races.guards import patch_lifecycle
 from tests.sessions import execute
 from tests.tiers import examples
 
@@ -210,11 +211,9 @@ class Machine(RuleBasedStateMachine):
         self.runs.remove(run)
 
     def _without_a_look(self, call):
-        real, lifecycle.let_in = lifecycle.let_in, lambda *args: 0
-        try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch_lifecycle(patch, "let_in", lambda *args: 0)
             call()
-        finally:
-            lifecycle.let_in = real
         self.nobody_looked = True
 
     # --- people ---------------------------------------------------------------------------------------

@@ -19,6 +19,7 @@ from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import HeldMessage
+from django_pgbus.uniqueness import keys as unique_keys
 from tests.constrained import (
     alone,
     alone_and_one,
@@ -203,7 +204,7 @@ class Job:
         row = Message.objects.get(id=self.id)
         assert (row.suspect, row.position > position) == (True, True)
         if self.strategy == WHILE:
-            assert lifecycle.keys.silent(["a"], LEASE), "it can be taken over"
+            assert unique_keys.silent(["a"], LEASE), "it can be taken over"
 
     def presumed_dead(self) -> None:
         silence(self.delivery)

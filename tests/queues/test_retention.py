@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.models import Archived, DeadLetter, Level, Worker
-from django_pgbus.queues import sweeps
+from django_pgbus.queues import message, sweeps
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS, forget_silent_workers
 from tests.line import COMMITTED, claim, claim_one, fail, give_up, put, state, succeed
@@ -92,10 +92,10 @@ def test_what_is_not_finished_is_never_purged(settings):
 def test_levels_unused_for_a_day_are_forgotten_and_used_ones_are_not():
     put(queue="used")
     put(queue="delayed")
-    (delayed,) = list(claim(levels=[lifecycle.Level("delayed", 0)]))
+    (delayed,) = list(claim(levels=[message.Level("delayed", 0)]))
     fail(delayed, delay=3600)
     put(queue="unused")
-    succeed(*claim(levels=[lifecycle.Level("unused", 0)]))
+    succeed(*claim(levels=[message.Level("unused", 0)]))
     assert Level.objects.count() == 3
     assert sweeps.forget_levels() == 0
     execute("UPDATE pgbus_levels SET seen_at = statement_timestamp() - interval '2 days'")

@@ -14,12 +14,22 @@ from unittest import mock
 import pytest
 
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import constraints, lifecycle
+from django_pgbus.tasks.lifecycle import acquiring, completing, enqueueing, operations, recovery, releasing
 from tests.constrained import claim_and_pick_up, enqueue
 from tests.line import changed, placed
 from tests.sessions import PATIENCE, Session
 
 Break = Callable[[pytest.MonkeyPatch], Any]
+LIFECYCLE_MODULES = (lifecycle, acquiring, completing, enqueueing, operations, recovery, releasing)
+
+
+def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
+    """Replace a lifecycle function in the module that defines it and in every lifecycle module that imports it."""
+    modules = [module for module in LIFECYCLE_MODULES if hasattr(module, name)]
+    assert modules, f"no lifecycle module has {name}"
+    for module in modules:
+        monkeypatch.setattr(module, name, replacement)
 
 
 @pytest.fixture(autouse=True)
@@ -62,8 +72,9 @@ def without(name: str, *guards: str | tuple[str, str]) -> Break:
             module, statement = placed(name)
             before, after = getattr(module, statement), changed(name, old, new)
             monkeypatch.setattr(module, statement, after)
-            if getattr(lifecycle, statement, None) is before:  # imported there by its name
-                monkeypatch.setattr(lifecycle, statement, after)
+            for importer in LIFECYCLE_MODULES:
+                if getattr(importer, statement, None) is before:
+                    monkeypatch.setattr(importer, statement, after)
 
     removed = [guard if isinstance(guard, str) else guard[0] for guard in guards]
     break_it.__doc__ = f"without {' and '.join(map(repr, removed))} in {name}"
@@ -83,13 +94,13 @@ def at_the_same_time(*broken: Break) -> Break:
 
 def nobody_looks_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """if nobody looks again"""
-    monkeypatch.setattr(lifecycle._Freed, "speak", lambda self: None)
+    monkeypatch.setattr(releasing._Freed, "speak", lambda self: None)
 
 
 @contextmanager
 def as_if_it_died_before_it_looked() -> Iterator[None]:
     """Let what is committed in this block be committed by a process that died before its look."""
-    with mock.patch.object(lifecycle._Freed, "speak"):
+    with mock.patch.object(releasing._Freed, "speak"):
         yield
 
 
@@ -119,8 +130,8 @@ def at_once(session: Session, call: Callable[..., Any], *args: Any) -> Any:
 def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue a task, let it in and pick it up, whatever is broken."""
     id = enqueue(task, *args)
-    with mock.patch.object(lifecycle._Freed, "speak"):
-        found = lifecycle.constraints.of(lifecycle.find(id).constraints)
+    with mock.patch.object(releasing._Freed, "speak"):
+        found = constraints.of(lifecycle.find(id).constraints)
         if found.limit is not None:
             lifecycle.let_in([found.limit.key])
         (delivery,) = [delivery for delivery in claim_and_pick_up(**more).taken if delivery.id == id]

@@ -9,10 +9,12 @@ import pytest
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.constrained import alone, alone_or_none, enqueue, keys, one, parked, run, slots, unique
 from tests.jobs import noop
 from tests.line import COMMITTED, LEASE, claim, fail, make_due, state, succeed
+from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
 from tests.sessions import sessions, until
 
@@ -88,7 +90,7 @@ def test_a_key_is_kept_for_a_waiter_only_while_it_may_be_claimed():
     enqueue(alone, "k")
     holder = run()
     waiter = int(alone.using(queue_name="slow").enqueue("k").id)
-    slow = [lifecycle.Level("slow", 0)]
+    slow = [Level("slow", 0)]
     assert lifecycle.pick_up(claim(levels=slow)).parked
     succeed(holder)
     assert keys() == {"k": waiter}
@@ -111,7 +113,7 @@ def test_a_beat_between_commit_and_look_supersedes_nobody(end, monkeypatch):
     held = Held()
     held.add([delivery])
     found = []
-    monkeypatch.setattr(lifecycle, "let_in", lambda *args: found.append(heartbeat.renew(held, LEASE)))
+    patch_lifecycle(monkeypatch, "let_in", lambda *args: found.append(heartbeat.renew(held, LEASE)))
     if end == "settled":
         delivery.ended = True  # as the capsule says before the outcome is written
         succeed(delivery)

@@ -21,7 +21,7 @@ from django_pgbus.idempotency.claims import completed
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import event_claims
+from django_pgbus.tasks.lifecycle import event_claims, releasing
 from django_pgbus.tasks.outcomes import HeldMessage
 from tests import eventful
 from tests.eventful import (
@@ -54,6 +54,7 @@ from tests.races.guards import (
     at_once,
     at_the_same_time,
     fails_if,
+    patch_lifecycle,
     patient,  # noqa: F401  (a fixture for all tests here)
     waits,
     without,
@@ -212,17 +213,17 @@ def its_only_copy_is_a_duplicate(monkeypatch):
 
 def nobody_is_fenced_out(monkeypatch):
     """if the old holder is not fenced out"""
-    monkeypatch.setattr(lifecycle, "_fenced_out", lambda holders: set())
+    patch_lifecycle(monkeypatch, "_fenced_out", lambda holders: set())
 
 
 def a_claim_goes_back_with_its_message(monkeypatch):
     """if a hand back of a running one releases its claim"""
-    real = lifecycle._return
+    real = releasing._return
 
     def returned(rows, *args, keeps_claims=False, **kwargs):
         return real(rows, *args, **kwargs)
 
-    monkeypatch.setattr(lifecycle, "_return", returned)
+    patch_lifecycle(monkeypatch, "_return", returned)
 
 
 def what_has_ended_is_stamped(monkeypatch):

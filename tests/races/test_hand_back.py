@@ -25,6 +25,7 @@ from tests.line import (
     state,
     succeed,
 )
+from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
 from tests.sessions import PATIENCE, execute, sessions, until
 
@@ -123,7 +124,7 @@ def test_one_that_was_claimed_anew_between_look_and_lock_is_left_alone(monkeypat
         claim_one()
         return hand_back(pairs, **more)
 
-    monkeypatch.setattr(lifecycle, "hand_back", meanwhile)
+    patch_lifecycle(monkeypatch, "hand_back", meanwhile)
     assert lifecycle.hand_back_running([id]) == []
     assert (state(id), Message.objects.get(id=id).delivery) == ("running", 3)
 

@@ -6,10 +6,9 @@ import pytest
 from django.db import DatabaseError, transaction
 
 from django_pgbus.postgres import pooler
-from django_pgbus.tasks import lifecycle
 from tests.constrained import alone, enqueue, one
 from tests.line import COMMITTED, claim, put, state
-from tests.races.guards import started
+from tests.races.guards import patch_lifecycle, started
 from tests.races.test_lost_replies import back, completer, retry, success  # noqa: F401  (a fixture)
 from tests.sessions import execute
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
@@ -33,7 +32,7 @@ def test_the_rest_of_the_batch_is_written(outcome, where, completer, monkeypatch
     first = started(one, "a")
     put()
     (second,) = claim()
-    monkeypatch.setattr(lifecycle, "let_in", lose_the_session)
+    patch_lifecycle(monkeypatch, "let_in", lose_the_session)
     with pytest.raises(DatabaseError):
         completer.settle(success(first), outcome(second))
     completer.step_there()
@@ -44,7 +43,7 @@ def test_a_pick_up_costs_no_attempt(worker, monkeypatch):  # noqa: F811
     enqueue(alone, "k")
     w = worker()
     with monkeypatch.context() as patch:
-        patch.setattr(lifecycle, "_take_over", lambda keys: transaction.on_commit(lose_the_session, robust=True))
+        patch_lifecycle(patch, "_take_over", lambda keys: transaction.on_commit(lose_the_session, robust=True))
         with pytest.raises(DatabaseError):
             w.settle()
     w.settle()

@@ -16,7 +16,7 @@ from django_pgbus.worker.loops.fetch import Consumer
 from tests import jobs
 from tests.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
 from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
-from tests.races.guards import as_if_it_died_before_it_looked, fails_if, started, without
+from tests.races.guards import as_if_it_died_before_it_looked, fails_if, patch_lifecycle, started, without
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
@@ -85,7 +85,7 @@ def test_a_hand_back_between_claim_and_pick_up_keeps_the_slot():
 
 def every_delivery_is_still_leased(monkeypatch):
     """if the pick-up does not ask for the lease"""
-    monkeypatch.setattr(lifecycle, "_lock_leased", lambda deliveries, patience: set(deliveries))
+    patch_lifecycle(monkeypatch, "_lock_leased", lambda deliveries, patience: set(deliveries))
 
 
 @fails_if(every_delivery_is_still_leased)

@@ -8,6 +8,7 @@ import pytest
 
 from django_pgbus.models import BlockedExecution, Delayed, Message, Slot
 from django_pgbus.queues import delayed, wake
+from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.constrained import enqueue, make_parked_due, one
 from tests.line import COMMITTED, claim, claim_one, fail, make_due, put, snooze, state, succeed, work
@@ -32,7 +33,7 @@ def parked_until_due(key="a"):
 
 def test_it_stands_in_the_line_with_all_it_carries_and_behind_who_was_there():
     (id,) = put(queue="mail", priority=4)
-    fail(claim_one(levels=[lifecycle.Level("mail", 4)]), delay=3600)
+    fail(claim_one(levels=[Level("mail", 4)]), delay=3600)
     before = Delayed.objects.values().get(id=id)
     (waiting,) = put(queue="mail", priority=4)
     assert lifecycle.run_now([id]).in_line == {id}
@@ -40,7 +41,7 @@ def test_it_stands_in_the_line_with_all_it_carries_and_behind_who_was_there():
     kept = before.keys() - {"due_at", "reason"}
     assert {name: after[name] for name in kept} == {name: before[name] for name in kept}
     assert (after["attempts"], len(after["errors"]), after["suspect"]) == (1, 1, False)
-    assert [d.id for d in claim(levels=[lifecycle.Level("mail", 4)])] == [waiting, id]
+    assert [d.id for d in claim(levels=[Level("mail", 4)])] == [waiting, id]
 
 
 def test_each_is_told_apart():

@@ -17,8 +17,9 @@ from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
 from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
-from django_pgbus.tasks.lifecycle import admission
+from django_pgbus.tasks.lifecycle import admission, enqueueing
 from django_pgbus.tasks.outcomes import PutOff
+from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness import sweeps
 from django_pgbus.uniqueness.keys import discard_lock
 from tests.constrained import (
@@ -114,7 +115,7 @@ def test_a_holder_that_vanishes_before_it_is_named_leaves_the_key_to_the_enqueue
     delivery = started(unique, "a")
     hand_back(delivery)
     with sessions() as other, pytest.MonkeyPatch.context() as patch:
-        real = lifecycle.keys.holders
+        real = unique_keys.holders
         ways = {
             "succeeds": lambda: succeed(run()),
             "is discarded": lambda: lifecycle.discard([delivery.id]),
@@ -122,11 +123,11 @@ def test_a_holder_that_vanishes_before_it_is_named_leaves_the_key_to_the_enqueue
         }
 
         def meanwhile(wanted):
-            patch.setattr(lifecycle.keys, "holders", real)
+            patch.setattr(unique_keys, "holders", real)
             other.do(ways[vanish])
             return real(wanted)
 
-        patch.setattr(lifecycle.keys, "holders", meanwhile)
+        patch.setattr(unique_keys, "holders", meanwhile)
         try:
             second = enqueue(unique, "a")
         except JobNotUnique:
@@ -143,7 +144,7 @@ def test_holders_that_come_and_go_three_times_refuse_without_a_name(monkeypatch)
         asked.append(wanted)
         return {}
 
-    monkeypatch.setattr(lifecycle.keys, "holders", gone_again)
+    monkeypatch.setattr(unique_keys, "holders", gone_again)
     with pytest.raises(JobNotUnique, match="came and went") as caught:
         unique.enqueue("a")
     assert (caught.value.holder, len(asked)) == ("", 3)
@@ -181,7 +182,7 @@ def cut_into_statements_of_two(monkeypatch):
         return [
             one
             for start in range(0, len(works), 2)
-            for one in lifecycle._enter([admission.Entrant(work) for work in works[start : start + 2]])
+            for one in enqueueing._enter([admission.Entrant(work) for work in works[start : start + 2]])
         ]
 
     monkeypatch.setattr(lifecycle, "enter", enter)
@@ -219,14 +220,14 @@ def is_not_rolled_back(monkeypatch):
 
 def after_the_first_try(patch, then, calls=1):
     """Let so many calls do something between their first statement and their look at the holders."""
-    real, left = lifecycle.keys.holders, [then] * calls
+    real, left = unique_keys.holders, [then] * calls
 
     def holders(wanted):
         if left:
             left.pop()()
         return real(wanted)
 
-    patch.setattr(lifecycle.keys, "holders", holders)
+    patch.setattr(unique_keys, "holders", holders)
 
 
 @fails_if(is_not_rolled_back)
@@ -307,7 +308,7 @@ def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
 
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
-    monkeypatch.setattr(lifecycle, "CHUNK", 2)
+    monkeypatch.setattr(enqueueing, "CHUNK", 2)
     real, calls = tasks_sql.ENTER, []
 
     class FailsLater:

@@ -11,6 +11,7 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
+from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import GaveUp, HeldMessage, PutOff, Success
 from tests.line import (
@@ -106,7 +107,7 @@ def test_claimed_it_runs():
 
 def test_due_it_is_ready_again_with_all_it_carries():
     (id,) = put(queue="mail", priority=4)
-    delivery = claim_one(levels=[lifecycle.Level("mail", 4)])
+    delivery = claim_one(levels=[Level("mail", 4)])
     before = carried(Message, id)
     fail(delivery)
     assert carried(Delayed, id) == before

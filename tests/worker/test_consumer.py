@@ -20,6 +20,7 @@ from django_pgbus.worker.loops import fetch as consumer_module
 from django_pgbus.worker.loops.fetch import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, HUNT_PAUSE_AT_WORK, Consumer
 from django_pgbus.worker.pools.queue_group import Capsule
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
+from tests.races.guards import patch_lifecycle
 from tests.running import a_plan
 from tests.sessions import execute, sessions
 
@@ -217,10 +218,10 @@ def test_a_buffer_that_could_not_be_handed_back_is_handed_back_later(worker, mon
     real = lifecycle.hand_back
 
     def lost(pairs):
-        monkeypatch.setattr(lifecycle, "hand_back", real)
+        patch_lifecycle(monkeypatch, "hand_back", real)
         raise OperationalError("the connection is lost")
 
-    monkeypatch.setattr(lifecycle, "hand_back", lost)
+    patch_lifecycle(monkeypatch, "hand_back", lost)
     with pytest.raises(OperationalError):
         w.step()
     assert (w.shelf.buffered, len(w.held)) == (0, 1)
@@ -236,10 +237,10 @@ def test_draining_hands_back_the_buffers_even_when_the_first_try_fails(worker, m
     real = lifecycle.hand_back
 
     def lost(pairs):
-        monkeypatch.setattr(lifecycle, "hand_back", real)
+        patch_lifecycle(monkeypatch, "hand_back", real)
         raise OperationalError("the connection is lost")
 
-    monkeypatch.setattr(lifecycle, "hand_back", lost)
+    patch_lifecycle(monkeypatch, "hand_back", lost)
     w.consumer.drain()
     with pytest.raises(OperationalError):
         w.step()
@@ -363,10 +364,10 @@ def test_what_is_not_paused_stays_buffered_though_the_rest_cannot_be_handed_back
     real = lifecycle.hand_back
 
     def fails(*args):
-        monkeypatch.setattr(lifecycle, "hand_back", real)
+        patch_lifecycle(monkeypatch, "hand_back", real)
         raise OperationalError("lost")
 
-    monkeypatch.setattr(lifecycle, "hand_back", fails)
+    patch_lifecycle(monkeypatch, "hand_back", fails)
     with pytest.raises(OperationalError):
         w.settle()
     w.settle()

@@ -12,13 +12,13 @@ from django.utils import timezone
 
 from django_pgbus.queues import sweeps
 from django_pgbus.queues.models import Delayed, Message
-from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import Ending
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
 from tests.constrained import enqueue, one, parked
 from tests.jobs import noop
+from tests.races.guards import patch_lifecycle
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -142,7 +142,7 @@ def test_a_connection_that_was_cut_is_opened_anew(repairs):
 
 def test_who_waits_for_what_a_dead_process_freed_is_let_in_at_once(repairs, monkeypatch):
     """It died between its commit and its look; with a kill a second no dispatcher lives long enough to sweep."""
-    monkeypatch.setattr(lifecycle, "let_in", lambda *args: 0)
+    patch_lifecycle(monkeypatch, "let_in", lambda *args: 0)
     id = enqueue(one, "a")
     monkeypatch.undo()
     assert parked() == [id]

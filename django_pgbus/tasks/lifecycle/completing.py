@@ -1,0 +1,241 @@
+"""Store the outcome of a run: archive the job, reschedule it, or dead-letter it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.batches import counts
+from django_pgbus.concurrency import parked, slots
+from django_pgbus.conf import database
+from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.idempotency import claims
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.arrays import seconds, texts
+from django_pgbus.postgres.timestamps import moment
+from django_pgbus.queues import sql
+from django_pgbus.queues.message import Delivery, Level, token_arrays
+from django_pgbus.tasks import constraints
+from django_pgbus.tasks.execution import final_failure
+from django_pgbus.tasks.lifecycle import event_claims
+from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park
+from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
+from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.sql import FIND
+from django_pgbus.uniqueness import keys
+
+O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
+
+
+def succeed(successes: Sequence[Success], now: float) -> set[int]:
+    """
+    Archive runs that returned, and return the ids of those whose delivery was still the newest.
+
+    The claim of an event is completed in the same transaction; one that is another delivery's by now was superseded.
+    `now` is the monotonic time of this call. Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def settle(ordered: Sequence[Success]) -> list[Any]:
+        return sql.SUCCEED.tuples(
+            **token_arrays([s.delivery for s in ordered]),
+            results=texts([s.result for s in ordered]),
+            ran_for=seconds([s.ran_for for s in ordered]),
+            ended_ago=seconds([max(0.0, now - s.ended) for s in ordered]),
+        )
+
+    settled_now = {id for id, _ in _settle(settle, successes, succeeded=True)}
+    if not connections[database()].in_atomic_block:
+        claims.completed.add(d for s in successes if event_claims.claims(d := s.delivery) and d.id in settled_now)
+    return settled_now
+
+
+def put_off(puts: Sequence[PutOff], now: float) -> dict[int, bool]:
+    """
+    Delay runs that failed or snoozed, and return {id: discarded instead} of those still the newest delivery.
+
+    One that failed keeps its slot; a limited one that snoozes gives it back and is parked until it is due.
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    limits = {
+        p.delivery.id: limit
+        for p in puts
+        if p.reason == "snoozed" and (limit := constraints.readable(p.delivery.constraints).limit)
+    }
+    rows: dict[int, bool] = {}
+    if snoozing := [put for put in puts if put.delivery.id in limits]:
+        rows |= retrying(lambda: _park_until_due(snoozing, limits))
+    others = [put for put in puts if put.delivery.id not in limits]
+    if not others:
+        return rows
+
+    def settle(ordered: Sequence[PutOff]) -> list[Any]:
+        return sql.PUT_OFF.tuples(
+            **token_arrays([p.delivery for p in ordered]),
+            delays=[p.delay for p in ordered],
+            reasons=[p.reason for p in ordered],
+            errors=[p.error for p in ordered],
+            ran_for=[p.ran_for for p in ordered],
+            ended_ago=[max(0.0, now - p.ended) for p in ordered],
+        )
+
+    settled_now = _settle(settle, others, waits=True)
+    return rows | {id: discarded for id, discarded, _ in settled_now}
+
+
+def _park_until_due(puts: Sequence[PutOff], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
+    with transaction.atomic(using=database()):
+        _lock_leased([put.delivery for put in puts], None)
+        rows = parked.park(
+            _park(
+                put.delivery,
+                "semaphore",
+                limits[put.delivery.id].key,
+                limits[put.delivery.id],
+                due_in=put.delay,
+                fenced=False,
+            )
+            for put in puts
+        )
+        discarded = [id for id, gone in rows.items() if gone.discarded]
+        snoozed = [id for id in rows if id not in discarded]
+        let_in_after_commit(
+            slots.free(sorted(rows)),
+            keys.free(discarded, snoozed),
+            counts.settled(failed=[rows[id].batch for id in discarded]),
+        )
+        return {id: gone.discarded for id, gone in rows.items()}
+
+
+def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
+    """
+    Make dead letters, and return {id: discarded instead} of those still the newest delivery.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def settle(ordered: Sequence[GaveUp]) -> list[Any]:
+        return sql.GIVE_UP.tuples(
+            **token_arrays([g.delivery for g in ordered]),
+            reasons=[g.reason for g in ordered],
+            not_run=[int(g.not_run) for g in ordered],
+            errors=[g.error for g in ordered],
+            ran_for=[g.ran_for for g in ordered],
+            ended_ago=[max(0.0, now - g.ended) for g in ordered],
+        )
+
+    return {id: discarded for id, discarded, _ in _settle(settle, gave_up)}
+
+
+class _ClaimsLost(Exception):
+    """Claims that are another delivery's by now: whatever was written is rolled back, these runs are superseded."""
+
+    def __init__(self, ids: set[int]) -> None:
+        self.ids = ids
+
+
+def _settle(
+    settle: Callable[[Sequence[O]], list[Any]], outcomes: Sequence[O], *, waits: bool = False, succeeded: bool = False
+) -> list[Any]:
+    """
+    Run the statement that settles and return its rows: id, whether it was discarded instead, batch.
+
+    What those that are constrained held is let go in the same transaction, and those that are members are counted; with
+    `waits` those not discarded keep what they keep while they wait. A task that is neither costs one statement and no
+    BEGIN.
+    """
+    ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
+    if all(o.delivery.constraints is None and o.delivery.batch is None for o in ordered):
+        return retrying(lambda: settle(ordered))
+    constrained = {o.delivery.id for o in ordered if o.delivery.constraints is not None and o.delivery.event is None}
+    claimed = {o.delivery.id: o.delivery for o in ordered if event_claims.claims(o.delivery)}
+
+    def transition() -> list[Any]:
+        with transaction.atomic(using=database()):
+            rows = settle(ordered)
+            mine = {row[0] for row in rows}
+            waiting = {row[0] for row in rows if waits and not row[1]}
+            batches = [row[-1] for row in rows if row[0] not in waiting]
+            ended = [delivery for id, delivery in claimed.items() if id in mine]
+            settled(
+                sorted(constrained & mine - waiting),
+                sorted(constrained & waiting),
+                succeeded=batches if succeeded else (),
+                failed=() if succeeded else batches,
+                claimed=[] if succeeded else [(delivery.id, delivery.delivery) for delivery in ended],
+            )
+            if succeeded and (lost := {delivery.id for delivery in ended} - claims.complete(ended)):
+                raise _ClaimsLost(lost)
+            return rows
+
+    try:
+        return retrying(transition)
+    except _ClaimsLost as lost:
+        rest = [outcome for outcome in ordered if outcome.delivery.id not in lost.ids]
+        return _settle(settle, rest, waits=waits, succeeded=succeeded) if rest else []
+
+
+def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
+    """Return the ids whose settlement under this very delivery is stored: a COMMIT whose reply was lost."""
+    mine = {d.id: d for d in deliveries}
+    rows = [row for row in sql.SETTLED.rows(ids=sorted(mine)) if mine[row.id].enqueued_at == moment(row.enqueued_at)]
+    return {row.id for row in rows if mine[row.id].delivery == row.delivery}
+
+
+def fail_timed_out(
+    id: int, delivery: int, *, claimed_at: int | None = None, max_attempts: int, ran_for: float, worker: str
+) -> PutOff | GaveUp | None:
+    """
+    Settle a run that had to be ended with its process: it failed as timed out (semantics 8.5).
+
+    Return what it was settled as; None if it was not this delivery's any more, or a person has discarded it.
+    `claimed_at` completes the `Token`; None matches any claim with this delivery number.
+    Called by the supervisor once the process is gone. Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    row = FIND.row(id=id)
+    if row is None or row.state != "running" or row.delivery != delivery:
+        return None
+    current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
+    if not current:
+        return None
+    from django_pgbus.tasks.execution import backoff
+
+    error = json.dumps(
+        {
+            "exception": "django_pgbus.exceptions.TaskTimeout",
+            "traceback": f"The task did not stop within its hard limit ({ran_for:.1f} s); its process was ended.",
+            "worker": worker,
+            "attempt": row.attempts,
+        }
+    )
+    held = Delivery(
+        position=0,
+        id=id,
+        level=Level(row.queue, row.priority),
+        delivery=delivery,
+        attempts=row.attempts,
+        task=row.task,
+        backend=row.backend,
+        payload=row.payload,
+        errors=row.errors,
+        enqueued_at=row.enqueued_at,
+        confirmed_at=0.0,
+        claimed_at=current[0],
+        constraints=row.constraints,
+        batch=row.batch_id,
+        event=row.event_id,
+        topic=row.topic,
+    )
+    signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
+    if row.attempts >= max_attempts:
+        gave_up = GaveUp(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
+        if give_up([gave_up], 0.0).get(id) is not False:
+            return None
+        final_failure.announce(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
+        return gave_up
+    delay = backoff.default_delay(row.attempts)
+    put = PutOff(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
+    return put if put_off([put], 0.0).get(id) is False else None
