@@ -1,9 +1,27 @@
 """
-The pages of pgbus in Django's admin: jobs, batches, schedules, events, streams, locks, queues, workers, insights.
+The pgbus pages in the Django admin.
 
-The overview stands at the head of their list (`overview.py`). Registered with the default site; a site of your own gets
-them by `register(site)`. Only schedules can be added and edited. Every other change is an action with its own permission, a
-confirmation and a log entry (`base.py` holds the rules).
+Importing this package registers the pages with the default admin site. Call `register(site)` for a custom site.
+
+Where each page is:
+
+- `overview/`: the dashboard on the app's index page.
+- `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), parked jobs
+  (`parked.py`) and dead letters (`dead_letters.py`).
+- `locks/`: uniqueness keys and concurrency slots.
+- `batches/`, `events/`, `insights/`, `schedules/`, `streams/`, `queues.py`, `workers.py`: the page of that name.
+- `common/`: base classes, query limits and formatting. Templates are in `templates/admin/pgbus/`.
+
+Only schedules can be added and edited. Every other change is an admin action with a permission, a confirmation page and
+a log entry. To add an action:
+
+- On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`
+  and `actions`, and add a `has_<name>_permission` method. To offer it in the combined list, also add its name to
+  `ACTION_ORDER` and `ACTION_LABELS` in `jobs/all_jobs.py`.
+- On a key, subscription or consumer group: subclass `object_actions.KeyDecision` from `common/` (`locks/actions.py` has
+  examples). List an instance in the page's `key_decisions`, and link to it with `decide_url`.
+
+Declare a new permission in the model's `Meta.permissions`, which needs a migration.
 """
 
 from __future__ import annotations
@@ -41,9 +59,9 @@ PAGES = {
     DeadLetter: DeadLetterAdmin,
     Batch: BatchAdmin,
     Schedule: ScheduleAdmin,
-    Subscription: EventsAdmin,  # and what becomes of events beside them
+    Subscription: EventsAdmin,  # Also shows event copies and claims.
     StreamLog: StreamsAdmin,
-    Semaphore: LocksAdmin,  # and the uniqueness keys beside them
+    Semaphore: LocksAdmin,  # Also shows uniqueness keys.
     QueueState: QueueAdmin,
     Worker: WorkerAdmin,
     RunCount: InsightsAdmin,

@@ -1,4 +1,4 @@
-"""The queues: what stands in each, who serves it, and the decision to pause it."""
+"""The queues page: job counts and workers per queue, and the pause and resume actions."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import WorkerStats
 
 PAUSE_PERMISSION: Final = "pgbus.pause_queue"
-# Browsers drop these from the path of a URL. No queue name contains a star.
+# Browsers remove "." and ".." from URL paths, so these queue names get a "*" prefix. No queue name contains "*".
 DOT_SEGMENTS: Final = {".": "*.", "..": "*.."}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Switch:
-    """Pausing, or resuming."""
+    """The name and texts of the pause action or the resume action."""
 
     name: str
     label: Text
@@ -70,10 +70,10 @@ RESUME: Final = Switch(
 
 
 class QueueAdmin(PgbusAdmin):
-    """One page with every queue that is known, whether or not somebody ever decided about it."""
+    """A single page that lists every known queue, including those without a `QueueState` row."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the page and its two switches; a row for a queue exists only once it has been paused."""
+        """Return the URLs of the list, the actions and the history. A queue has a row only once it has been paused."""
         wrap, name = self.admin_site.admin_view, self.opts.model_name
         return [
             path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
@@ -84,13 +84,13 @@ class QueueAdmin(PgbusAdmin):
         ]
 
     def has_pause_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may pause and resume."""
+        """Return whether the user may pause and resume queues."""
         user: Any = request.user
         return self.has_view_permission(request) and user.has_perm(PAUSE_PERMISSION)
 
     @within_bounds
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Return the page of all queues."""
+        """Render the list of queues."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         queues, workers = stats.queues(), worker_stats.workers()
@@ -106,21 +106,21 @@ class QueueAdmin(PgbusAdmin):
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Lead to the page of all queues: the log links here."""
+        """Redirect to the list of queues. Queues have no detail page, but admin log entries link to this URL."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         return HttpResponseRedirect(self.url("changelist"))
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
-        """Return the state of a queue, for its history; Django has unquoted `object_id`."""
+        """Return the `QueueState` for the history view. Django has already unquoted `object_id`."""
         return super().get_object(request, _without_star(object_id), from_field)
 
     def pause_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        """Ask whether to pause a queue, and do it."""
+        """Show the confirmation page, or pause the queue once confirmed."""
         return self._switch(request, PAUSE, _from_segment(object_id))
 
     def resume_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        """Ask whether to resume a queue, and do it."""
+        """Show the confirmation page, or resume the queue once confirmed."""
         return self._switch(request, RESUME, _from_segment(object_id))
 
     # --- the page -----------------------------------------------------------------------------------------
@@ -148,7 +148,7 @@ class QueueAdmin(PgbusAdmin):
     def _cell(self, request: HttpRequest, count: Count, model: Any, **query: str) -> dict[str, str]:
         return {"text": formatting.count(count), "url": self.link(request, model, **query) if count else ""}
 
-    # --- the switches -------------------------------------------------------------------------------------
+    # --- pause and resume ---------------------------------------------------------------------------------
 
     def _switch(self, request: HttpRequest, switch: Switch, name: str) -> HttpResponse:
         if not self.has_pause_permission(request):
@@ -193,7 +193,7 @@ class QueueAdmin(PgbusAdmin):
                 else:
                     lifecycle.resume_queue(name, by)
                 LogEntry.objects.log_actions(user.pk, [QueueState(queue=name)], CHANGE, str(switch.log))
-        except InvalidQueue as error:  # a name that somebody wrote into the table by hand
+        except InvalidQueue as error:  # An invalid name was inserted into the table manually.
             self.message_user(request, str(error), messages.ERROR)
             return
         self.message_user(request, switch.done % {"queue": formatting.showable(name)}, messages.SUCCESS)
@@ -216,7 +216,7 @@ def _switch_for(queue: QueueStats) -> Switch:
 
 
 def state_of(queue: QueueStats, serving: int) -> dict[str, Any]:
-    """Return the state of a queue in words, and the kind that colours them."""
+    """Return a queue's state label, its detail text, and the `kind` that selects the label's colour."""
     if queue.paused:
         by = queue.paused_by or gettext("an unknown user")
         since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.moment(queue.paused_at)}

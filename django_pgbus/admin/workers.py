@@ -1,4 +1,4 @@
-"""The workers: who beats, who fell silent, and who serves what."""
+"""The workers page: the health, queues and load of each worker process."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ NOWHERE: Final[Text] = _("since %(time)s; its jobs will be rerun once a worker i
 
 
 class WorkerAdmin(PgbusAdmin):
-    """One page with every worker process of the last hour."""
+    """A single page that lists every worker process seen in the last hour."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the one page."""
+        """Return the URL of the list. Workers have no detail page."""
         view = self.admin_site.admin_view(self.changelist_view)
         return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
     @within_bounds
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Return the page of all workers."""
+        """Render the list of workers."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         workers = stats.workers()

@@ -1,4 +1,4 @@
-"""What our templates cannot get from a view: the list of an app's pages is a view of Django's."""
+"""The template tag that adds the overview to the admin's app index. Django owns that view, so pgbus cannot add context."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ register = template.Library()
 
 @register.inclusion_tag("admin/pgbus/overview.html", takes_context=True)
 def pgbus_overview(context: dict[str, Any]) -> dict[str, Any]:
-    """Show how the things stand whose pages this person may see."""
+    """Render the overview, limited to the models that the user may view."""
     # Django imports every tag library, also in a project that has not installed the admin.
     from django_pgbus.admin.overview.page import overview
 

@@ -1,9 +1,10 @@
 """
-What a person may decide about jobs: asked for by POST, confirmed on a page that names the number, written to the log.
+Admin actions on jobs. Each one requires a POST, is confirmed on a page that shows the job count, and is logged.
 
-A decision stands on the list as an action and on a job's own page as a button; both lead to the same confirmation. One
-request carries out at most `LIMIT`, a thousand per transaction, and each transaction holds its log entries too: nothing
-is done without a trace, nothing is logged that was not done. What is more than that goes on in parts (`progress.py`).
+An action appears in the change list's action menu and as a button on a job's detail page. Both lead to the same
+confirmation page. One request processes at most `LIMIT` jobs, in transactions of `BATCH` jobs. Each transaction also
+writes its admin log entries, so the log always matches the changes. Larger selections are processed over several
+requests (see `progress.py`).
 """
 
 from __future__ import annotations
@@ -36,15 +37,17 @@ from django_pgbus.queues.stats import LIMIT
 
 BATCH: Final = 1_000
 LISTED: Final = 20
-SEEN: Final = "seen"  # when the number on the confirmation was counted
+SEEN: Final = "seen"  # The form field that holds the time at which the confirmation page was rendered.
 
 
 @dataclass(frozen=True, slots=True)
 class Done:
     """
-    Ids by what became of them: `log` is the line in the log, `level` how the message to the person looks.
+    The jobs for which an admin action had the same outcome.
 
-    Those of one `log` and one `why` are told of together.
+    `log` is the text of the admin log entry, and is empty if the jobs were not changed. `message` takes a job count and
+    returns the message for the operator, which is shown at `level`. Outcomes with the same `log` and `variant` are
+    reported in one message.
     """
 
     ids: frozenset[int]
@@ -54,16 +57,17 @@ class Done:
     why: str = ""
 
 
-Told = dict[tuple[str, str], tuple[Done, int]]  # by log and why; and of how many it is true
+Told = dict[tuple[str, str], tuple[Done, int]]  # Maps (log, variant) to an outcome and its job count.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
     """
-    One thing that may be done to jobs.
+    An admin action on jobs.
 
-    `question` and `button` take their number; `carry_out` takes ids and when they were seen, and returns what became of
-    which. `fits` says whether it means anything for a row: its page has no button where it does not.
+    `question` and `button` take the job count and return the texts of the confirmation page. `carry_out` takes the job
+    ids and the time at which that page was rendered, and returns the outcomes. `applies_to` returns whether the action
+    makes sense for a row; if not, the row's page has no button for it.
     """
 
     name: str
@@ -78,7 +82,7 @@ class Decision:
     fits: Callable[[Any], bool] = lambda row: True
 
     def as_action(self) -> Callable[..., Any]:
-        """Return it as Django's admin takes actions."""
+        """Return a function that can be listed in `ModelAdmin.actions`."""
 
         def act(admin: DecidingAdmin, request: HttpRequest, queryset: QuerySet[Any]) -> HttpResponse | None:
             return admin.decide_on_list(request, self, queryset)
@@ -90,22 +94,22 @@ class Decision:
 
 
 class DecidingAdmin(PgbusAdmin):
-    """A page whose rows somebody may decide about; each decision needs a method `has_<name>_permission`."""
+    """An admin page with actions on its jobs. Each action needs a `has_<name>_permission` method."""
 
     decisions: tuple[Decision, ...] = ()
-    seen_by = "enqueued_at"  # later rows came after the person looked
+    seen_by = "enqueued_at"  # Actions skip rows in which this timestamp is later than the confirmation page.
 
     def may(self, request: HttpRequest, decision: Decision) -> bool:
-        """Return whether this person may decide so: seeing and deciding are two permissions."""
+        """Return whether the user has both the view permission and the action's permission."""
         user: Any = request.user
         return self.has_view_permission(request) and user.has_perm(decision.permission)
 
     def whereabouts(self, request: HttpRequest, pk: Any) -> str:
-        """Return the address of the page that shows a row now, empty if there is none for this person."""
+        """Return the URL of the page that currently shows the row, or "" if the user cannot view one."""
         return ""
 
     def get_urls(self) -> list[URLPattern]:
-        """Return a page of its own for each decision, and Django's."""
+        """Add a confirmation URL for each action to Django's URLs."""
         return [
             path(
                 f"<path:object_id>/{decision.name}/",
@@ -116,7 +120,7 @@ class DecidingAdmin(PgbusAdmin):
         ] + super().get_urls()
 
     def buttons(self, request: HttpRequest, pk: Any, row: Any) -> list[dict[str, Any]]:
-        """Return the decisions this person may take about a row, those that mean anything for it."""
+        """Return a button for each action that applies to the row and that the user may run."""
         return [
             {
                 "label": decision.label,
@@ -127,10 +131,10 @@ class DecidingAdmin(PgbusAdmin):
             if self.may(request, decision) and decision.fits(row)
         ]
 
-    # --- on the list --------------------------------------------------------------------------------------
+    # --- change list --------------------------------------------------------------------------------------
 
     def decide_on_list(self, request: HttpRequest, decision: Decision, queryset: QuerySet[Any]) -> HttpResponse | None:
-        """Ask, or carry out what was confirmed for the rows that were shown then."""
+        """Show the confirmation page or, once confirmed, run the action on the rows that existed at that time."""
         if not self.may(request, decision):
             raise PermissionDenied
         across = request.POST.get("select_across") == "1"
@@ -167,7 +171,7 @@ class DecidingAdmin(PgbusAdmin):
         progress: Progress,
         seen: datetime | None,
     ) -> HttpResponse:
-        """Carry out as much as one request may, in the order of the ids, and show how far it is."""
+        """Run the action on the next `LIMIT` rows in id order, and render the progress page."""
         rest = queryset.filter(pk__gt=progress.after).order_by("pk")
         ids = list(rest.values_list("pk", flat=True)[:LIMIT])
         done = changed(self.carry_out(request, decision, ids, seen, together=True))
@@ -188,7 +192,7 @@ class DecidingAdmin(PgbusAdmin):
         }
         return self.page(request, "progress.html", context)
 
-    # --- on a row's own page ------------------------------------------------------------------------------
+    # --- detail page --------------------------------------------------------------------------------------
 
     def _view(self, decision: Decision) -> Callable[..., HttpResponse]:
         def view(request: HttpRequest, object_id: str) -> HttpResponse:
@@ -214,7 +218,7 @@ class DecidingAdmin(PgbusAdmin):
                 return self._ask(request, decision, [obj], 1, hidden=[], back=back)
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
-    # --- both ---------------------------------------------------------------------------------------------
+    # --- shared by both pages -----------------------------------------------------------------------------
 
     def _ask(
         self,
@@ -253,9 +257,9 @@ class DecidingAdmin(PgbusAdmin):
         together: bool = False,
     ) -> Told:
         """
-        Do it, a thousand per transaction, and return what became of how many.
+        Run the action in transactions of `BATCH` jobs, and return the job count for each outcome.
 
-        The log has an entry for each job, or with `together` one for each transaction, which names them all.
+        The admin log gets one entry per job. With `together`, it gets one entry per transaction that lists all ids.
         """
         told: Told = {}
         for batch in _batches(ids):
@@ -265,7 +269,7 @@ class DecidingAdmin(PgbusAdmin):
         return told
 
     def tell(self, request: HttpRequest, told: Told) -> None:
-        """Say in one message per outcome what became of how many."""
+        """Show the user one message per outcome, with its job count."""
         for done, number in told.values():
             if number:
                 self.message_user(request, done.tell(number), done.level)
@@ -290,7 +294,7 @@ class DecidingAdmin(PgbusAdmin):
 
 
 def changed(told: Told) -> int:
-    """Return how many were changed: those that the log tells of."""
+    """Return the number of jobs that the action changed. Only changed jobs have a log text."""
     return sum(number for done, number in told.values() if done.log)
 
 

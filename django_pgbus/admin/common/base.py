@@ -1,9 +1,9 @@
 """
-The rules of all our pages.
+The base class of all pgbus admin pages.
 
-Read only: nothing is added, changed or deleted here, and GET changes nothing. What a person may decide (`decisions.py`)
-has a permission of its own, a confirmation that names the numbers, and an entry in the log. Pages are bounded
-(`bounds.py`), work on every AdminSite and under every prefix, and hold no inline script or style.
+Pages are read-only by default, and a GET request never changes anything. Changes are made through admin actions
+(`actions.py`), each with a permission, a confirmation page and a log entry. Queries have size and time limits
+(`limits.py`). Pages work on any AdminSite and under any URL prefix, and contain no inline scripts or styles.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ View = Callable[Concatenate[Self, HttpRequest, P], HttpResponse]
 
 
 def within_bounds(view: View[Self, P]) -> View[Self, P]:
-    """Let a page read under a time limit, and say so where it is reached."""
+    """Run a view with a statement timeout, and return a 503 page if it is exceeded. POST requests are exempt."""
 
     @wraps(view)
     def answered(self: Self, request: HttpRequest, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
@@ -54,12 +54,12 @@ def within_bounds(view: View[Self, P]) -> View[Self, P]:
 
 
 class PgbusAdmin(ModelAdmin):
-    """A read-only, bounded page for one of our tables."""
+    """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
-    heavy: ClassVar[tuple[str, ...]] = ()  # columns that lists leave in the database
-    reach: ClassVar[str] = "id"  # the indexed column that says what is newest
+    heavy: ClassVar[tuple[str, ...]] = ()  # Large columns that the change list does not load.
+    reach: ClassVar[str] = "id"  # The indexed column that orders rows from oldest to newest.
 
-    actions_on_top = True  # without any bar Django writes an inline style
+    actions_on_top = True  # Without an action bar, Django renders an inline style.
     list_per_page = 50
     list_max_show_all = 50
     paginator = BoundedPaginator
@@ -71,42 +71,42 @@ class PgbusAdmin(ModelAdmin):
         css: ClassVar[dict[str, Sequence[str]]] = {"all": ["pgbus/admin.css"]}
 
     def has_add_permission(self, request: HttpRequest) -> bool:
-        """Return that nothing is added here."""
+        """Return False: rows cannot be added in the admin."""
         return False
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return that nothing is edited here."""
+        """Return False: rows cannot be edited in the admin."""
         return False
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return that nothing is deleted here: a discard settles what a job holds."""
+        """Return False. Jobs are discarded instead of deleted, which also releases their slots and keys."""
         return False
 
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest | None = None) -> bool:
-        """Return whether it is one of our filters; Django would allow to search a masked payload bit by bit."""
+        """Allow only the declared filters. Arbitrary lookups would let a user guess a masked payload piece by piece."""
         return lookup in {declared.parameter_name for declared in self.list_filter}  # type: ignore[union-attr]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        """Return the rows, read where they are written."""
+        """Return the rows from the primary pgbus database, never from a replica."""
         return super().get_queryset(request).using(database())
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
-        """Return a row, or None; also for what PostgreSQL cannot read, which Django would ask it for."""
+        """Return the row or None. An id that PostgreSQL would reject returns None without a query."""
         return None if why_unusable(object_id) else super().get_object(request, object_id, from_field)
 
     def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[BoundedChangeList]:
-        """Return our change list."""
+        """Return the change list class that limits its queries."""
         return BoundedChangeList
 
     def furnish(self, rows: Sequence[Any]) -> None:
-        """Attach what it takes to explain the rows of a page, in a fixed number of queries."""
+        """Attach extra display data to the rows of one page. Overrides must use a fixed number of queries."""
 
     def searches_text(self, term: str) -> bool:
-        """Return whether a search looks at the text of rows."""
+        """Return whether searching for `term` requires an unindexed text scan."""
         return False
 
     def within_reach(self, queryset: QuerySet[Any]) -> tuple[QuerySet[Any], bool]:
-        """Return the newest `REACH` rows of a queryset, and whether there are older ones."""
+        """Restrict the queryset to the table's newest `REACH` rows, and return whether older rows exist."""
         newest: QuerySet[Any] = self.model._default_manager.using(database()).order_by(f"-{self.reach}")
         oldest = newest.values_list(self.reach, flat=True)[REACH : REACH + 1].first()
         if oldest is None:
@@ -115,7 +115,7 @@ class PgbusAdmin(ModelAdmin):
 
     @within_bounds
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        """Return the list."""
+        """Render the change list."""
         response = super().changelist_view(request, extra_context)
         if isinstance(response, TemplateResponse) and "cl" in (context := response.context_data or {}):
             self.finish_list(request, context)
@@ -125,29 +125,30 @@ class PgbusAdmin(ModelAdmin):
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Return the page of one row."""
+        """Render the detail page of one row."""
         response = super().change_view(request, object_id, form_url, extra_context)
         if isinstance(response, TemplateResponse) and "original" in (context := response.context_data or {}):
             self.finish_page(request, context)
         return response
 
     def finish_list(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add to what the template of the list gets."""
+        """Extend the template context of the change list. A hook for subclasses."""
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add to what the template of one row gets."""
+        """Extend the template context of the detail page. A hook for subclasses."""
 
     @within_bounds
     def history_view(self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None) -> Any:
-        """Return what people did to a row."""
-        if not self.has_view_permission(request):  # Django looks for the row first, and tells whether it is there
+        """Render the admin log entries of one row."""
+        # Django's own check comes late and reveals whether the row exists.
+        if not self.has_view_permission(request):
             raise PermissionDenied
         return super().history_view(request, object_id, extra_context)
 
     def page(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
     ) -> TemplateResponse:
-        """Return a page of ours inside the admin's frame."""
+        """Render a pgbus template with the admin site's context."""
         request.current_app = self.admin_site.name
         frame = {
             **self.admin_site.each_context(request),
@@ -158,11 +159,11 @@ class PgbusAdmin(ModelAdmin):
         return TemplateResponse(request, f"admin/pgbus/{template}", {**frame, **context}, status=status)
 
     def url(self, name: str, *args: Any) -> str:
-        """Return the address of one of this model's pages."""
+        """Return the URL of one of this model's admin views."""
         return reverse(f"admin:pgbus_{self.opts.model_name}_{name}", args=args, current_app=self.admin_site.name)
 
     def link(self, request: HttpRequest, model: type[Model], name: str = "changelist", *args: Any, **query: Any) -> str:
-        """Return the address of another model's page, empty where it is not registered or not for this person."""
+        """Return the URL of another model's admin view, or "" if it is not registered or the user may not view it."""
         try:
             other = self.admin_site.get_model_admin(model)
             if not other.has_view_permission(request):

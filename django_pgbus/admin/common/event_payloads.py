@@ -1,8 +1,8 @@
 """
-What a copy of an event carries, as a person may read it: its payload, its headers, and what became of it.
+Format the payload, headers and errors of an event copy (the job that delivers an event to one handler).
 
-Values of keys that the handler declares as sensitive are masked, at whatever depth. A handler that cannot be imported
-cannot say what is sensitive: every value is masked. All of it comes from outside, so nothing is assumed of its shape.
+Values under keys that the handler declares sensitive are masked at any depth. If the handler cannot be imported, its
+sensitive keys are unknown, so every value is masked. Stored data is untrusted and may have any structure.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.redaction.payload_keys import masked, secrets_in
 
-# Ours, and what leads from one event to the next: nothing of the payload stands there.
+# Headers that pgbus sets to link related events. They hold no payload data, so they can be shown.
 TRACES: Final = frozenset({CORRELATION, CAUSE})
 
 SKIPPED: Final[dict[str, Text]] = {
@@ -43,7 +43,7 @@ def payload(stored: str, handler: Handler | None) -> str:
 
 
 def headers(stored: str, handler: Handler | None) -> str:
-    """Return the headers, masked alike; nothing if there are none."""
+    """Return the headers with sensitive values masked, or "" if there are none."""
     try:
         _body, carried = running.opened(stored)
         if not carried:
@@ -51,22 +51,22 @@ def headers(stored: str, handler: Handler | None) -> str:
         if handler is None:
             return pretty({key: value if key in TRACES else shape(value) for key, value in carried.items()})
         return pretty(masked(dict(carried), handler.policy.sensitive))
-    except (InvalidPayload, RecursionError):  # it stands among the payload then, as far as it may be shown
+    except (InvalidPayload, RecursionError):  # payload() shows the raw stored string instead, if that is safe.
         return ""
 
 
 def attempts(errors: Any, stored: str, handler: Handler | None) -> list[Attempt]:
-    """Return the failed attempts on record, the last one first."""
+    """Return the recorded failed attempts, most recent first."""
     return attempts_without(errors, lambda text: _scrubbed(text, stored, handler))
 
 
 def why_skipped(note: str) -> Text:
-    """Return why a delivery was skipped, in a sentence."""
+    """Return a sentence that explains why a delivery was skipped."""
     return SKIPPED.get(note) or formatting.showable(note)
 
 
 def nth_attempt(attempts: int, handler: Handler | None) -> str:
-    """Return which attempt comes next, and of how many where the handler says so."""
+    """Return a label such as "attempt 2 of 5" for the next attempt. Without a handler, omit the maximum."""
     number = {"number": formatting.number(attempts + 1)}
     if handler is None:
         return gettext("attempt %(number)s") % number
@@ -76,7 +76,7 @@ def nth_attempt(attempts: int, handler: Handler | None) -> str:
 
 
 def shape(value: Any) -> Any:
-    """Return a value of the same shape in which nothing is told but keys."""
+    """Return a copy of the value with its keys and structure kept and every other value masked."""
     match value:
         case dict():
             return {key: shape(inner) for key, inner in value.items()}
@@ -86,12 +86,12 @@ def shape(value: Any) -> Any:
 
 
 def _unreadable(stored: str, handler: Handler | None) -> str:
-    # Nobody can say which part of it is sensitive.
+    # The payload cannot be parsed, so its sensitive parts cannot be identified.
     return MASK if handler is None or handler.policy.sensitive else formatting.showable(stored, MOST_CHARACTERS)
 
 
 def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:
-    if handler is None or not handler.policy.sensitive:  # tracebacks are scrubbed when they are recorded, too
+    if handler is None or not handler.policy.sensitive:  # Tracebacks were already scrubbed when recorded.
         return text
     try:
         body, carried = running.opened(stored)

@@ -1,4 +1,4 @@
-"""Copies of events in the lists of jobs: all of them, or those of one event; their index gives the order."""
+"""Change list filters that select event copies: the jobs that deliver an event to its handlers."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ NEWEST_EVENTS = ("-event_id", "-id")
 
 
 class EventsFilter(ChoiceFilter):
-    """Copies of events alone; the page of events leads here."""
+    """Show only event copies. The events page links to this filter."""
 
     title = _("kind")
     parameter_name = "kind"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
-        """Return the kind that an index knows."""
+        """Return the only choice, "Events". No index covers the opposite choice."""
         return [("events", _("Events"))]
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the copies of events."""
+        """Return the rows that are event copies."""
         return queryset.filter(event_id__isnull=False) if value == "events" else queryset.none()
 
 
 class EventFilter(GivenFilter):
-    """The copies of one event; the page of events leads here."""
+    """Show only the copies of one event. The events page links to this filter."""
 
     title = _("event")
     parameter_name = "event"
@@ -42,7 +42,7 @@ class EventFilter(GivenFilter):
 
 
 def parsed_event(text: str) -> UUID | None:
-    """Return the id of an event, or None for any other text."""
+    """Return the string as an event id, or None if it is not a UUID."""
     try:
         return UUID(text.strip())
     except ValueError:
@@ -50,10 +50,15 @@ def parsed_event(text: str) -> UUID | None:
 
 
 def of_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
-    """Return the copies of an event, asked for so that no index but theirs gives their order (`events/stats_sql.py`)."""
+    """
+    Return the copies of one event.
+
+    A range is used instead of equality so that only the event index can provide the sort order, which makes PostgreSQL
+    choose that index (see `events/stats_sql.py`).
+    """
     return queryset.filter(event_id__range=(id, id))
 
 
 def by_event(request: HttpRequest) -> bool:
-    """Return whether a list holds copies of events alone."""
+    """Return whether the request's filters or search term select only event copies."""
     return bool({"kind", "event"} & request.GET.keys()) or parsed_event(request.GET.get("q", "")) is not None

@@ -1,4 +1,4 @@
-"""Numbers, times and ages as people read them; text in, text out."""
+"""Format numbers, timestamps and durations for display. All functions return plain strings, not HTML."""
 
 from __future__ import annotations
 
@@ -12,24 +12,24 @@ from django.utils.translation import gettext, pgettext_lazy
 from django_pgbus.queues.stats import Count
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
-# SHORT_DATE_FORMAT where it reads well: "30.11.2026" in German, but 11/30/2026 in English, which half the world misreads.
+# Translators choose the format. SHORT_DATE_FORMAT suits German (30.11.2026) but is ambiguous in English (11/30/2026).
 DATES: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
 NOTHING: Final = "–"  # noqa: RUF001  (a dash, not a minus)
 LITTLE: Final = 0.0005
 
 
 def number(value: int) -> str:
-    """Return a number with the separators of the language."""
+    """Format an integer with the active language's thousands separators."""
     return str(number_format(value, use_l10n=True, force_grouping=True))
 
 
 def count(value: Count) -> str:
-    """Return a count; one that goes on ends in a plus."""
+    """Format a count. A count that was cut off at its limit ends in "+"."""
     return f"{number(value.number)}{'+' if value.more else ''}"
 
 
 def decimal(value: float) -> str:
-    """Return a number to as many places as matter: none from a hundred on, one below, two below one."""
+    """Format a number with no decimal places from 100 up, one from 1 to 100, and two below 1."""
     if 0 < value < 0.01:
         return gettext("below %(number)s") % {"number": number_format(0.01, decimal_pos=2, use_l10n=True)}
     places = 0 if value >= 99.95 or value == int(value) else 1 if value >= 1 else 2
@@ -37,7 +37,7 @@ def decimal(value: float) -> str:
 
 
 def percent(share: float) -> str:
-    """Return a share of 0 to 1 in percent; one that is not quite nothing, or not quite all, does not look like it."""
+    """Format a fraction between 0 and 1 as a percentage. Only exactly 0 and 1 are shown as 0% and 100%."""
     if 0 < share < LITTLE:
         shown = number_format(LITTLE * 100, decimal_pos=2, use_l10n=True)
         text = gettext("below %(number)s%%") % {"number": shown}
@@ -52,7 +52,7 @@ def percent(share: float) -> str:
 
 
 def moment(at: datetime | None) -> str:
-    """Return a time to the second in the current time zone: job systems are read by the second."""
+    """Format a timestamp in the current time zone, including seconds."""
     if at is None:
         return ""
     local = _local(at)
@@ -60,7 +60,7 @@ def moment(at: datetime | None) -> str:
 
 
 def clock(at: datetime | None) -> str:
-    """Return a time to the second, with its date unless that is today."""
+    """Format a timestamp including seconds, and omit the date if it is today."""
     if at is None:
         return ""
     local = _local(at)
@@ -70,12 +70,12 @@ def clock(at: datetime | None) -> str:
 def _local(at: datetime) -> datetime:
     try:
         return localtime(at) if is_aware(at) else at
-    except OverflowError:  # the first and last hours that Python can represent
+    except OverflowError:  # The conversion overflows near datetime.min and datetime.max.
         return at
 
 
 def age(seconds: float) -> str:
-    """Return a duration in its two largest units, which stay on one line."""
+    """Format a duration in its two largest units, joined by non-breaking spaces."""
     return _unbroken(_age(max(0.0, seconds)))
 
 
@@ -99,17 +99,17 @@ def _unbroken(text: str) -> str:
 
 
 def shortened(text: str, most: int) -> str:
-    """Return as much of a text as fits a table, so that it can be sent as UTF-8."""
+    """Truncate a string to `most` characters for a table cell, and make it encodable as UTF-8."""
     return showable(text if len(text) <= most else f"{text[:most]}…")
 
 
 def between(start: datetime | None, end: datetime | None) -> str:
-    """Return how long something took, or nothing."""
+    """Format the duration between two timestamps, or return "" if either is missing."""
     return age((end - start).total_seconds()) if start and end else ""
 
 
 def showable(text: str, most: int | None = None) -> str:
-    """Return a text that can be sent as UTF-8, cut after `most` characters, saying so."""
+    """Escape characters that UTF-8 cannot encode. A string longer than `most` is truncated with a notice."""
     if most is not None and len(text) > most:
         left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}
         text = f"{text[:most]}\n{left_out}"

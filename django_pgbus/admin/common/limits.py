@@ -1,9 +1,9 @@
 """
-No page of ours makes the database work for long.
+Limits that keep admin queries fast regardless of table size.
 
-Reading is done under a time limit of its own. Lists count up to `LIMIT` and estimate beyond, and only so many rows can
-be paged through: what lies deeper is found by its ID, a filter or the other order. Filters without an index look at the
-newest `REACH` rows. None of this depends on how many rows there are.
+Reads run with a statement timeout. Lists count at most `LIMIT` rows and show an estimate above that. Only those rows
+can be paged through; operators find others by ID, with a filter or by reversing the order. Filters that have no index
+search only the newest `REACH` rows.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ else:
     AnyPaginator = Paginator
 
 REACH: Final = 100_000
-PATIENCE: Final = 5_000  # milliseconds
+PATIENCE: Final = 5_000
 
 ESTIMATE = Statement(
     sql="""
@@ -42,14 +42,14 @@ ESTIMATE = Statement(
 
 
 class TookTooLongError(Exception):
-    """A page's question to the database was ended at its time limit."""
+    """A query for an admin page exceeded its statement timeout."""
 
 
 @contextmanager
-def bounded(patience: int | None = None) -> Iterator[None]:
-    """Read with a time limit for each statement, in milliseconds; raises TookTooLongError."""
+def bounded(timeout_ms: int | None = None) -> Iterator[None]:
+    """Run the block in a transaction with a statement timeout. Raise `TookTooLongError` if it is exceeded."""
     try:
-        with transaction.atomic(using=database()), time_limited(PATIENCE if patience is None else patience):
+        with transaction.atomic(using=database()), time_limited(PATIENCE if timeout_ms is None else timeout_ms):
             yield
     except OperationalError as error:
         if sqlstate(error) == CANCELED:
@@ -58,17 +58,17 @@ def bounded(patience: int | None = None) -> Iterator[None]:
 
 
 class BoundedPaginator(AnyPaginator):
-    """Counts no further than `LIMIT`, and pages no further either."""
+    """A paginator that counts and pages through at most `LIMIT` rows."""
 
     @cached_property
     def found(self) -> int:
-        """Return how many there are, or one more than `LIMIT`."""
+        """Return the number of rows, capped at `LIMIT` + 1."""
         rows: Any = self.object_list
         return int(rows.order_by().values("pk")[: LIMIT + 1].count())
 
     @cached_property
     def count(self) -> int:
-        """Return how many can be paged through."""
+        """Return the number of rows that can be paged through."""
         return min(self.found, LIMIT)
 
     @property
@@ -78,9 +78,9 @@ class BoundedPaginator(AnyPaginator):
 
     @cached_property
     def shown(self) -> str:
-        """Return the number for people; beyond `LIMIT` what the planner believes."""
+        """Return the row count for display. Above `LIMIT`, an unfiltered list shows PostgreSQL's estimate."""
         rows: Any = self.object_list
-        # Asked in any case: a page takes as many queries for ten rows as for a million.
+        # Fetch the estimate even for small tables, so that the number of queries does not depend on the table size.
         estimate = 0 if rows.query.where else int(ESTIMATE.row(table=rows.model._meta.db_table).number)
         if not self.more:
             return formatting.number(self.found)
@@ -90,11 +90,11 @@ class BoundedPaginator(AnyPaginator):
 
 
 def estimated(model: Any) -> int:
-    """Return how many rows the planner believes a table has, to three digits."""
+    """Return PostgreSQL's estimate of the table's row count, rounded to three significant digits."""
     return _rounded(int(ESTIMATE.row(table=model._meta.db_table).number))
 
 
 def _rounded(estimate: int) -> int:
-    """Return an estimate to three digits: it knows no more."""
+    """Round an estimate to three significant digits, so that it does not look exact."""
     digits = max(0, len(str(estimate)) - 3)
     return int(round(estimate, -digits))

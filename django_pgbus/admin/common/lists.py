@@ -1,4 +1,4 @@
-"""The change list and the filters of our pages: bounded, and asked nothing that an index cannot answer."""
+"""The change list and filter classes of the admin pages. Each query uses an index or scans a limited number of rows."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from django_pgbus.queues import stats
 
 MOST_CHOICES: Final = 100
 NEWEST: Final = _("Only the newest %(number)s were searched. Search by ID to find older ones.")
-NEW_FRAME: Final = django.VERSION >= (6, 1)  # breadcrumbs and pages are lists; styles for anything else are gone
+NEW_FRAME: Final = django.VERSION >= (6, 1)  # Django 6.1 styles breadcrumbs and pagination only as HTML lists.
 
 
 def among(ids: list[int]) -> Func:
-    """Match the rows of these ids, given as one array: to read ten thousand parameters takes longer than the rows."""
+    """Return a filter for these ids, passed as one array. Parsing 10,000 parameters is slower than reading the rows."""
     return Func(
         F("pk"),
         Value(ids),
@@ -37,14 +37,14 @@ def among(ids: list[int]) -> Func:
 
 class BoundedChangeList(ChangeList):
     """
-    A list of which nothing is asked that takes long.
+    A change list that avoids slow queries.
 
-    Sorted by nothing but what has an index, whatever the query string says; payload, errors and result stay in the
-    database; a filter without an index looks at the newest rows only, and `notes` say so where there are others.
+    It sorts only by indexed columns, regardless of the query string, and does not load payloads, errors or results. A
+    filter without an index searches only the newest rows. If older rows exist, `notes` holds a notice about that.
     """
 
     def __init__(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
-        # Django writes them into links before it asks for anything.
+        # Reject invalid characters early: Django puts the parameters into links before it runs any query.
         if any(UNREADABLE.search(text) for name, values in request.GET.lists() for text in (name, *values)):
             raise IncorrectLookupParameters("unreadable")
         super().__init__(request, *args, **kwargs)
@@ -56,7 +56,7 @@ class BoundedChangeList(ChangeList):
         return super().get_ordering_field(field_name) if field_name in allowed else None
 
     def get_queryset(self, request: HttpRequest, exclude_parameters: Any = None) -> QuerySet[Any]:
-        """Return what is asked for, within reach."""
+        """Return the filtered rows. Unindexed searches and filters are restricted to the newest rows."""
         queryset: QuerySet[Any] = super().get_queryset(request, exclude_parameters)
         admin: Any = self.model_admin
         active: list[Any] = [spec for spec in self.filter_specs if spec.value() is not None]  # type: ignore[attr-defined]
@@ -68,7 +68,7 @@ class BoundedChangeList(ChangeList):
         return queryset.defer(*admin.heavy)
 
     def get_results(self, request: HttpRequest) -> None:
-        """Read one page and what it takes to explain its rows."""
+        """Load one page of rows and attach their display data."""
         super().get_results(request)
         paginator = self.paginator
         assert isinstance(paginator, BoundedPaginator)
@@ -78,67 +78,67 @@ class BoundedChangeList(ChangeList):
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
         if paginator.more or not (self.query or self.has_active_filters):
-            # Beside the search field Django shows the number found, which it is not.
+            # Make Django hide the result count beside the search field, because a capped count would mislead.
             self.full_result_count = self.result_count
         self.model_admin.furnish(self.result_list)  # type: ignore[attr-defined]
 
 
 class ChoiceFilter(SimpleListFilter):
-    """One choice out of a few; `looks_far` if no index finds it."""
+    """A filter with a few choices. Set `looks_far` if no index supports it."""
 
     looks_far: ClassVar[bool] = False
-    note: ClassVar[Any] = ""  # what a person has to know of its rows
+    note: ClassVar[Any] = ""  # A notice shown above the list while the filter is active.
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
-        """Return the rows of the choice."""
+        """Apply the selected choice, if there is one."""
         value = self.value()
         return queryset if value is None else self.chosen(queryset, value)
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the rows of `value`."""
+        """Return the rows that match `value`."""
         return queryset.filter(**{str(self.parameter_name): value})
 
 
 class GivenFilter(ChoiceFilter):
-    """A value that a link gives: there are too many to choose from."""
+    """A filter whose value comes from a link, because there are too many values to list."""
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
-        """Return the given value alone."""
+        """Return the current value as the only choice."""
         given = self.value()
         return [(given, formatting.showable(given))] if given else []
 
 
 class QueueFilter(ChoiceFilter):
-    """The queues that are known, without asking every row for its queue."""
+    """Filter by queue. The choices come from the known queues, which avoids scanning the job table."""
 
     title = _("queue")
     parameter_name = "queue"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
-        """Return the first queues by name, and the chosen one."""
+        """Return the first queues in name order, plus the selected queue."""
         known = stats.names(MOST_CHOICES)
         chosen = self.value()
         return [(name, name) for name in ([*known, chosen] if chosen and chosen not in known else known)]
 
 
 class FarQueueFilter(QueueFilter):
-    """The same where no index knows queues."""
+    """Filter by queue in a table that has no index on the queue column."""
 
     looks_far = True
 
 
 class RunningFilter(ChoiceFilter):
-    """Ready or with a worker."""
+    """Filter by whether a job is ready or running."""
 
     title = _("state")
     parameter_name = "state"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
-        """Return the two halves of the line."""
+        """Return the two states that a row in the messages table can have."""
         return [("ready", _("Ready")), ("running", _("Running"))]
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return what runs by its ids; no index may tell who is leased."""
+        """Return the ready or the running jobs. Running jobs are selected by id, because the lease column is not indexed."""
         match value:
             case "ready":
                 return queryset.filter(leased_until__isnull=True)
@@ -148,7 +148,7 @@ class RunningFilter(ChoiceFilter):
 
 
 class FieldChoiceFilter(ChoiceFilter):
-    """One of a field's choices."""
+    """Filter by one of a model field's choices."""
 
     looks_far = True
 
@@ -161,7 +161,7 @@ class FieldChoiceFilter(ChoiceFilter):
 def field_filter(
     name: str, title: Any, ids_of: Callable[[str], list[int]] | None = None, note: Any = ""
 ) -> type[FieldChoiceFilter]:
-    """Return a filter over the choices of a field; `ids_of` returns the ids where an index can find them."""
+    """Return a filter class for a field's choices. If given, `ids_of` finds the matching ids through an index."""
 
     class Filter(FieldChoiceFilter):
         looks_far = ids_of is None

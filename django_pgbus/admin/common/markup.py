@@ -1,4 +1,4 @@
-"""Small pieces of markup that several pages have in common."""
+"""HTML fragments and labels shared by several admin pages."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from django_pgbus.queues.models import DeadLetter
 
 
 def shown_standing(standing: Standing) -> SafeString:
-    """Return how something stands in a word or two, and why; the colour only repeats it."""
+    """Return a coloured status label, with the reason as its tooltip."""
     return format_html(
         '<span class="pgbus-state pgbus-{}" title="{}">{}</span>', standing.kind.value, standing.reason, standing.state
     )
 
 
 def shown_path(path: str) -> SafeString:
-    """Return a task's path, which may be broken at its dots."""
+    """Return a task's dotted path as HTML that can wrap at the dots."""
     path = formatting.showable(path)
     parts = format_html_join(mark_safe(".<wbr>"), "{}", ((part,) for part in path.split(".")))
     return format_html('<span class="pgbus-path" title="{}">{}</span>', path, parts)
 
 
 def shown_topic(topic: str | None) -> SafeString:
-    """Return an event's topic, or that it has none: `publish` always gives one, whoever writes the row himself may not."""
+    """Return an event's topic as HTML. A row inserted without `publish` may have no topic, and gets a placeholder."""
     if topic is None:
         return format_html('<span class="pgbus-quiet">{}</span>', gettext("without a topic"))
     return format_html("<code>{}</code>", formatting.showable(topic))
 
 
 def end(reason: str, attempts: int) -> str:
-    """Return why a job was given up, and after how many attempts."""
+    """Return why a job became a dead letter, and after how many attempts."""
     text = ngettext("%(reason)s, after %(number)s attempt", "%(reason)s, after %(number)s attempts", attempts)
     label = dict(DeadLetter.Reason.choices).get(reason, reason)
     return text % {"reason": label, "number": formatting.number(attempts)}

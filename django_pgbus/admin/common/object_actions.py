@@ -13,58 +13,58 @@ from django.http import QueryDict
 
 from django_pgbus.diagnostics.job_status import Text
 
-Told = tuple[str, int]  # a message, and its level
+Told = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
 
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """Writes the admin's log for a person."""
+    """Write admin log entries on behalf of a user."""
 
     user: Any
 
     @property
     def by(self) -> str:
-        """Return what the person is called."""
+        """Return the user's username."""
         return str(self.user.get_username())
 
     def __call__(self, about: Model, text: str) -> None:
-        """Write one line about one thing."""
+        """Write one log entry about the object."""
         LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
 
 
 class KeyDecision(ABC):
     """
-    One thing that may be done to a key.
+    An admin action on an object that is identified by the query string, such as a key or a consumer group.
 
-    `find` returns what is shown and decided about, None if it is gone; `ask` what the confirmation says; `confirmed`
-    whether a form comes from that confirmation; `carry_out` does it, logs it and yields what to tell.
+    The view calls `find` to load the object and `ask` to build the confirmation page. When that page is submitted, the
+    view checks the form with `confirmed` and calls `carry_out`.
     """
 
     name: ClassVar[str]
     permissions: ClassVar[tuple[str, ...]]
     label: ClassVar[Text]
-    gone: ClassVar[Text]  # what is told where `find` finds nothing
+    gone: ClassVar[Text]  # The message shown when `find` returns None.
 
     @abstractmethod
     def find(self, query: QueryDict) -> Any:
-        """Return what is decided about, None if it is gone."""
+        """Return the object to act on, or None if it no longer exists."""
 
     @abstractmethod
     def ask(self, found: Any) -> dict[str, Any]:
-        """Return what the confirmation says."""
+        """Return the template context of the confirmation page."""
 
     @abstractmethod
     def carry_out(self, found: Any, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Do it, log it, and yield what to tell."""
+        """Run the action, log it, and yield the messages for the user."""
 
     def confirmed(self, form: QueryDict) -> bool:
-        """Return whether a form comes from the confirmation."""
+        """Return whether the form was submitted from the confirmation page."""
         return form.get("post") == "yes"
 
     def key(self, found: Any) -> str:
-        """Return the key that the confirmation shows."""
+        """Return the key to display on the confirmation page."""
         return str(found.name or found.key)
 
     def template(self, found: Any) -> str:
-        """Return the page that asks."""
+        """Return the template name of the confirmation page."""
         return "confirm.html"

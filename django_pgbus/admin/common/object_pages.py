@@ -1,4 +1,4 @@
-"""The confirmations of decisions about what has no page of its own: a key, or the subscription of a handler."""
+"""The base class of admin pages with actions on objects that have no detail page, such as a key or a subscription."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from django_pgbus.admin.common.object_actions import KeyDecision, Log
 
 
 class KeyDecidingAdmin(PgbusAdmin):
-    """One page, and a confirmation for each decision; what it is about stands in the query string."""
+    """A single admin page with a confirmation view per action. The query string identifies the action's object."""
 
     key_decisions: ClassVar[tuple[KeyDecision, ...]] = ()
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the page and its decisions, none of which has a key in its path."""
+        """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
         wrap, name = self.admin_site.admin_view, self.opts.model_name
         return [
             path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
@@ -33,20 +33,20 @@ class KeyDecidingAdmin(PgbusAdmin):
         ]
 
     def may(self, request: HttpRequest, decision: KeyDecision) -> bool:
-        """Return whether this person may decide so: seeing and deciding are two permissions."""
+        """Return whether the user has all permissions that the action requires, including the view permission."""
         return self.has_all(request, *decision.permissions)
 
     def has_all(self, request: HttpRequest, *permissions: str) -> bool:
-        """Return whether this person has these permissions."""
+        """Return whether the user has all of these permissions."""
         user: Any = request.user
         return bool(user.has_perms(permissions))
 
     def decide_url(self, decision: KeyDecision, **query: Any) -> str:
-        """Return the address of a confirmation."""
+        """Return the URL of an action's confirmation page."""
         return f"{self.url(decision.name)}?{urlencode(query)}"
 
     def home(self, request: HttpRequest) -> str:
-        """Return the address of the page a decision leads back to."""
+        """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
     def _view(self, decision: KeyDecision) -> Callable[..., HttpResponse]:

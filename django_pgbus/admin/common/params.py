@@ -1,4 +1,4 @@
-"""What comes in with a request, as PostgreSQL can read it: whoever writes an address or a form by hand gets no error."""
+"""Parse request parameters into values that PostgreSQL accepts, so that a malformed URL or form causes no server error."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from django.http import QueryDict
 from django.utils.dateparse import parse_datetime
 from django.utils.timezone import is_naive
 
-# Half of a surrogate pair comes from a request that names an encoding of its own.
+# NUL and lone surrogates. A request can produce a lone surrogate by declaring an unusual charset.
 UNREADABLE: Final = re.compile("[\x00\ud800-\udfff]")
 
 
 def parsed_text(query: QueryDict, name: str, most: int | None = None) -> str:
-    """Return the text that a query gives, without what PostgreSQL cannot hold; empty if it gives none."""
+    """Return a query parameter without the characters that PostgreSQL rejects, or "" if it is missing."""
     return UNREADABLE.sub("", query.get(name, ""))[:most].strip()
 
 
 def parsed_moment(text: str) -> datetime | None:
-    """Return when something was seen, None for what is no time."""
+    """Parse an ISO 8601 timestamp, or return None if it is invalid."""
     try:
         found = parse_datetime(text)
-        # PostgreSQL knows no offset of sixteen hours.
+        # Convert to UTC, because PostgreSQL rejects offsets of 16 hours or more.
         return found if found is None or is_naive(found) else found.astimezone(UTC)
     except (ValueError, OverflowError):
         return None

@@ -1,9 +1,9 @@
 """
-What a job carries, as a person may read it: arguments, result and errors.
+Format a job's arguments, result, errors and constraints for display.
 
-Sensitive arguments are masked, and scrubbed from what a run left behind. A task that cannot be imported cannot say what
-is sensitive: its arguments and its result are hidden. All of it comes from outside, so nothing is assumed of its shape,
-and it leaves here as plain text.
+Sensitive arguments are masked, and their values are removed from results and tracebacks. If the task cannot be
+imported, its sensitive arguments are unknown, so all arguments and the result are hidden. Stored data is untrusted and
+may have any structure. It is returned as plain text or escaped HTML.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Tasks = Mapping[str, AnyTask | None]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """One failed attempt, as far as its record can be read."""
+    """One failed attempt of a job. Fields that are missing or invalid in the stored record are empty."""
 
     number: int | None
     exception: str
@@ -56,13 +56,13 @@ def arguments(payload: str, task: AnyTask | None) -> str:
         args, kwargs = decode(payload)
         shown = masked(task, args, kwargs)
     except (InvalidPayload, TypeError, ValueError):
-        # Nobody can say which part of it is sensitive.
+        # The payload cannot be parsed, so its sensitive parts cannot be identified.
         return MASK if policy_of(task).sensitive else showable(payload, MOST_CHARACTERS)
     return pretty({"args": shown[0], "kwargs": shown[1]})
 
 
 def unique_by(stored: str | None) -> SafeString | str:
-    """Return the uniqueness key that a job carries, in words; nothing if there is none."""
+    """Describe the job's uniqueness key as HTML, or return "" if it has none."""
     if (unique := _constraints(stored).unique) is None:
         return ""
     told = gettext("at most one job with this key, from enqueueing until it has run")
@@ -72,7 +72,7 @@ def unique_by(stored: str | None) -> SafeString | str:
 
 
 def limited_to(stored: str | None) -> SafeString | str:
-    """Return the limit that a job carries, in words; nothing if there is none."""
+    """Describe the job's concurrency limit as HTML, or return "" if it has none."""
     if (limit := _constraints(stored).limit) is None:
         return ""
     told = gettext("at most %(number)s at once; a running job is presumed dead after %(age)s without a heartbeat")
@@ -80,17 +80,17 @@ def limited_to(stored: str | None) -> SafeString | str:
 
 
 def chosen_key(key: str, stored: str | None) -> str:
-    """Return a key as it was chosen, which a job carries where the key itself is a hash or contains a secret."""
+    """Return the display name of a key. The job's constraints hold that name if the key is hashed or contains a secret."""
     return showable(_constraints(stored).name_of(key))
 
 
 def key_reference(key: str, stored: str | None) -> str:
-    """Return what a link uses for a key of a job with these constraints."""
+    """Return the string that identifies one of the job's keys in a URL without exposing a secret."""
     return secret_keys.reference(key, _constraints(stored).name_of(key))
 
 
 def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
-    """Return what the task returned, without the sensitive arguments it may quote."""
+    """Return the task's return value, with the values of sensitive arguments removed."""
     if stored is None:
         return ""
     if task is None:
@@ -109,21 +109,21 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
 
 
 def attempts(errors: Any, payload: str, task: AnyTask | None) -> list[Attempt]:
-    """Return the failed attempts on record, the last one first."""
+    """Return the recorded failed attempts, most recent first."""
     return attempts_without(errors, _scrubber(payload, task))
 
 
 def attempts_without(errors: Any, scrub: Callable[[str], str]) -> list[Attempt]:
-    """Return the failed attempts on record, the last one first, their tracebacks scrubbed."""
+    """Return the recorded failed attempts, most recent first, with `scrub` applied to their tracebacks."""
     entries = [entry for entry in errors if isinstance(entry, dict)] if isinstance(errors, list) else []
     return [_attempt(entry, scrub) for entry in reversed(entries)]
 
 
 def last_line(exception: Any, traceback: Any) -> str:
-    """Return the line that says what went wrong: the end of a traceback, or the name of the exception."""
+    """Return a one-line summary of an error, such as "ValueError: bad date", from its class name and traceback."""
     name = str(exception or "").rpartition(".")[2]
     lines = [line for line in str(traceback or "").splitlines() if line.strip()]
-    # A message of several lines does not end in the line that names the exception.
+    # With a multi-line error message, the exception's name is not on the traceback's last line.
     named = next((line for line in reversed(lines) if name and line.lstrip().split(":")[0].endswith(name)), "")
     said = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
     text = f"{name}: {said}" if name and said else name or said
@@ -131,7 +131,7 @@ def last_line(exception: Any, traceback: Any) -> str:
 
 
 def pretty(value: Any) -> str:
-    """Return a value as indented JSON, hidden where it cannot be written."""
+    """Return a value as indented JSON, or the mask if it cannot be serialized."""
     try:
         return showable(json.dumps(value, indent=2, ensure_ascii=False), MOST_CHARACTERS)
     except (ValueError, RecursionError):
@@ -153,7 +153,7 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
 def _constraints(stored: str | None) -> Constraints:
     try:
         return constraints.of(stored)
-    except Exception:  # damaged by hand
+    except Exception:  # The stored value is malformed, for example after a manual edit.
         return constraints.NONE
 
 
@@ -162,7 +162,7 @@ def _of_key(key: str, told: str) -> SafeString:
 
 
 def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
-    if task is None or not policy_of(task).sensitive:  # tracebacks are scrubbed when they are recorded, too
+    if task is None or not policy_of(task).sensitive:  # Tracebacks were already scrubbed when recorded.
         return str
     try:
         return Scrubber(secrets_of(task, *decode(payload)))
@@ -171,7 +171,7 @@ def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
 
 
 def _moment(text: Any) -> datetime | None:
-    """Return a time of a history, which a hand may have written: with its zone, and one that can be shown."""
+    """Parse a timestamp from a job's error history into local time. Return None if it is invalid or out of range."""
     try:
         at = parse_datetime(str(text))
         return at and localtime(at if is_aware(at) else make_aware(at))

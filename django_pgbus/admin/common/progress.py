@@ -1,9 +1,9 @@
 """
-A decision about more jobs than one request carries out: in parts, one request each, with a page that says how far it is.
+Track an admin action that covers too many jobs for one request and therefore runs over several.
 
-Parts are taken in the order of the ids, each behind the last id of the one before: nothing is done twice, and it ends,
-whatever comes meanwhile. How far it is travels in the form. It tells nobody what to do: which jobs are meant, and what
-may be done to them, is asked anew with each part.
+Each request processes the jobs after the last id of the previous request, so no job is processed twice. The progress is
+kept in hidden form fields. Those fields grant nothing: every request evaluates the selection and checks the permissions
+again.
 """
 
 from __future__ import annotations
@@ -21,12 +21,17 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import BoundedPaginator, TookTooLongError, bounded, estimated
 
 MOST_COUNTED: Final = 1_000_000
-COUNTING: Final = 2_000  # milliseconds
+COUNTING: Final = 2_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Progress:
-    """How far a decision is: done, left as they were, of how many; `about` says that nobody has counted these."""
+    """
+    The progress of an admin action that runs over several requests.
+
+    `done` counts the changed jobs and `left` the jobs left unchanged. `about` is true if `total` is an estimate.
+    `after` is the last id processed, and `over` is true once the action has finished.
+    """
 
     total: int
     about: bool = False
@@ -37,7 +42,7 @@ class Progress:
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Progress | None:
-        """Return what a form says, None if it is not about parts."""
+        """Read the progress from form data, or return None if its fields are missing or invalid."""
         try:
             total, done, left, after = (int(data[name]) for name in ("total", "done", "left", "after"))
         except (KeyError, ValueError):
@@ -46,28 +51,28 @@ class Progress:
         return cls(total=total, about=data.get("about") == "1", done=done, left=left, after=after) if sane else None
 
     def hidden(self) -> list[tuple[str, Any]]:
-        """Return the fields of the form that goes on."""
+        """Return the hidden form fields that carry the progress to the next request."""
         numbers = [(name, getattr(self, name)) for name in ("total", "done", "left", "after")]
         return [*numbers, ("about", int(self.about))]
 
     def and_then(self, ids: Sequence[int], done: int, *, over: bool) -> Progress:
-        """Return how far it is after a part of these ids, `done` of which were changed."""
+        """Return the progress after processing `ids`, of which `done` were changed."""
         left = self.left + len(ids) - done
         return replace(self, done=self.done + done, left=left, after=ids[-1] if ids else self.after, over=over)
 
     @property
     def gone_through(self) -> int:
-        """Return how many have been looked at."""
+        """Return the number of jobs processed so far, whether changed or not."""
         return self.done + self.left
 
     @property
     def most(self) -> int:
-        """Return the end of the bar: an estimate may be too low."""
+        """Return the maximum of the progress bar. It can exceed `total`, because an estimate may be too low."""
         return max(self.total, self.gone_through, 1)
 
     @property
     def text(self) -> str:
-        """Return how far it is, in a sentence."""
+        """Return a sentence that describes the progress."""
         number, total = formatting.number(self.done), formatting.number(self.total)
         if self.over:
             return gettext("Finished: %(number)s done.") % {"number": number}
@@ -78,7 +83,7 @@ class Progress:
 
     @property
     def left_text(self) -> str:
-        """Return how many were left as they were, nothing if none was."""
+        """Return a sentence with the number of jobs left unchanged, or "" if there are none."""
         if not self.left:
             return ""
         text = ngettext("%(number)s was left unchanged.", "%(number)s were left unchanged.", self.left)
@@ -86,7 +91,11 @@ class Progress:
 
 
 def counted(paginator: Any) -> tuple[int, bool]:
-    """Return how many rows a decision is about, and whether that is an estimate: counted to a million, if in time."""
+    """
+    Return the number of selected rows and whether it is an estimate.
+
+    The number is exact if it is at most `MOST_COUNTED` and the count query finishes within its timeout.
+    """
     assert isinstance(paginator, BoundedPaginator)
     if not paginator.more:
         return paginator.found, False
@@ -102,7 +111,7 @@ def counted(paginator: Any) -> tuple[int, bool]:
 
 
 def log_together(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
-    """Write one entry for many rows of one transaction: how many, and which."""
+    """Write a single admin log entry for all rows of one transaction, with their count and ids."""
     ids = sorted(row.pk for row in rows)
     text = ngettext("%(log)s %(number)s job: %(ids)s", "%(log)s %(number)s jobs: %(ids)s", len(ids))
     kind = ContentType.objects.get_for_model(rows[0], for_concrete_model=False)
@@ -118,7 +127,7 @@ def log_together(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
 
 
 def _runs(ids: Iterable[int]) -> Iterator[str]:
-    """Yield ascending numbers, neighbours as "first-last"."""
+    """Yield ascending ids as strings, with consecutive ids collapsed to "first-last"."""
     first = last = None
     for id in ids:
         if first is not None and last is not None and id == last + 1:

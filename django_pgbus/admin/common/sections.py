@@ -1,8 +1,8 @@
 """
-Reading a page in parts: one that fails or takes too long says so, and the others are shown.
+Load the sections of a page so that one failing or slow section does not prevent the others from being shown.
 
-All parts are read in one transaction as long as nothing fails, so that a page asks no more than it must. Whatever fails
-ends that transaction, and the rest is read in the next.
+Sections share one transaction, to keep the number of statements low. A failure ends that transaction, and the remaining
+sections are loaded in a new one.
 """
 
 from __future__ import annotations
@@ -16,27 +16,30 @@ from django.db import DatabaseError
 
 from django_pgbus.admin.common.limits import TookTooLongError, bounded
 
-PATIENCE: Final = (
-    2_000  # milliseconds for each statement: there are many parts, and a page of them is asked for again and again
-)
+# The timeout per statement. It is short because a page has many sections and refreshes often.
+PATIENCE: Final = 2_000
 
 logger = logging.getLogger("django_pgbus")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Found:
-    """What the parts returned, by name; and which could not be read, with whether they took too long."""
+    """
+    The results of loading a page's sections.
+
+    `parts` maps each loaded section to its result. `unread` maps each failed section to whether it timed out.
+    """
 
     parts: Mapping[str, Any]
     unread: Mapping[str, bool]
 
     def get(self, name: str) -> Any:
-        """Return what a part returned, None where it was not asked or could not be read."""
+        """Return a section's result, or None if it was not requested or failed to load."""
         return self.parts.get(name)
 
 
 def read(parts: Mapping[str, Callable[[], Any]]) -> Found:
-    """Return what each part finds, as far as it can be read."""
+    """Call each section's loader, and return the results and the failures."""
     found: dict[str, Any] = {}
     unread: dict[str, bool] = {}
     left = list(parts)
@@ -51,11 +54,9 @@ def read(parts: Mapping[str, Callable[[], Any]]) -> Found:
         except Exception as error:
             found.pop(name, None)
             unread[name] = isinstance(error, TookTooLongError)
-            if not isinstance(error, (TookTooLongError, DatabaseError)):  # not the database's fault, but ours
-                logger.exception("The part %r of an admin page failed.", name)
-            if (
-                len(left) == before
-            ):  # not even a transaction could begin: the database is away, and the rest would wait for it
+            if not isinstance(error, (TookTooLongError, DatabaseError)):  # Any other error is a bug in pgbus.
+                logger.exception("Failed to load the admin page section %r.", name)
+            if len(left) == before:  # BEGIN failed, so the database is unreachable. Skip the remaining sections.
                 unread.update(dict.fromkeys(left, False))
                 break
     return Found(parts=found, unread=unread)

@@ -1,4 +1,4 @@
-"""What may be decided about jobs that are not done with: run now, hand back, discard."""
+"""Admin actions on unfinished jobs: run now, hand back (requeue a running job) and discard."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
 """
-All jobs in one list, whatever state they are in, with the reason why each waits.
+The combined list of unfinished jobs and dead letters, with the reason why each job is waiting.
 
-Its rows come from four tables, found by their ids (`tasks/stats.py`); a part that took too long is named, and the rest
-is shown. What is chosen here may be in several places: a decision is carried out by the pages of these places, each for
-the jobs that it fits, and the others are counted.
+The rows come from four tables and are loaded by id (see `tasks/stats.py`). If the query for one table times out, the
+page names that table and shows the others. A selection may span tables, so an action is delegated to each table's
+ModelAdmin. Selected jobs to which the action does not apply are counted and reported.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ NAMES: Final[dict[str, Text]] = {
     stats.DEAD: _("dead letters"),
 }
 PER_PAGE: Final = 50
-EACH: Final = 1_000  # milliseconds for one place, once all together took too long
-ASKED: Final = frozenset({"q", "below"})  # whatever else is asked for is a filter of the line
+EACH: Final = 1_000  # The timeout for each table after the combined query has timed out.
+ASKED: Final = frozenset({"q", "below"})  # Any other parameter is a filter of the messages table.
 ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
 LABELS: Final[dict[str, Text]] = {
     "run_now": _("Run selected jobs now"),
@@ -79,7 +79,7 @@ Note = dict[str, Text]
 
 @dataclass(slots=True, kw_only=True)
 class Found:
-    """What a page shows: ids, the highest first, what there is to say, and where the next page begins."""
+    """One page of job ids in descending order, the notices to show, and the id below which the next page starts."""
 
     ids: Sequence[int]
     notes: list[Note]
@@ -89,7 +89,7 @@ class Found:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fitting:
-    """The chosen jobs of one place, and who carries a decision out for them."""
+    """The selected jobs of one table, with the ModelAdmin and the action that will process them."""
 
     admin: DecidingAdmin
     decision: Decision
@@ -98,7 +98,7 @@ class Fitting:
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """A job as a confirmation names it."""
+    """A selected job as listed on the confirmation page."""
 
     text: str
     found_task: Any
@@ -108,19 +108,19 @@ class Chosen:
 
 
 class AllJobsAdmin(WorkAdmin):
-    """The page of all jobs."""
+    """Replace the unfiltered change list with the combined list of jobs in all states."""
 
     def shows_all(self, request: HttpRequest) -> bool:
-        """Return whether a request is for all jobs, and not for a part of the line."""
+        """Return whether the request is for the combined list, which is the case if it has no filter parameters."""
         return request.GET.keys() <= ASKED
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        """Return all jobs; with a filter of the line, that part of it."""
+        """Render the combined list or, if a filter is set, Django's change list of ready and running jobs."""
         return self.all_jobs(request) if self.shows_all(request) else super().changelist_view(request, extra_context)
 
     @within_bounds
     def all_jobs(self, request: HttpRequest) -> HttpResponse:
-        """Return the page of all jobs, or what a decision about some of them leads to."""
+        """Render the combined list on GET, and handle an action on the selected jobs on POST."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         match request.method:
@@ -180,7 +180,7 @@ class AllJobsAdmin(WorkAdmin):
         )
 
     def _at_key(self, request: HttpRequest, search: str) -> AtKey:
-        """Return who has to do with a key, as far as this person may see it."""
+        """Return the jobs and batches that hold or wait for a key, limited to those that the user may view."""
         user: Any = request.user
         found = stats.at_key(secret_keys.resolve(search), PER_PAGE)
         unique = user.has_perm("pgbus.view_uniquenesskey")
@@ -192,7 +192,7 @@ class AllJobsAdmin(WorkAdmin):
         )
 
     def _of_key(self, request: HttpRequest, search: str, key: AtKey) -> Iterator[Note]:
-        """Yield who has to do with the key that was searched for, in words."""
+        """Yield notices about the jobs and batches that hold or wait for the searched key."""
         locks = self.link(request, Semaphore, q=search)
         if key.slots:
             told = {"number": _up_to(number := len(key.slots))}
@@ -244,10 +244,10 @@ class AllJobsAdmin(WorkAdmin):
                 "selectable": job.place != stats.DONE,
             }
 
-    # --- decisions ----------------------------------------------------------------------------------------
+    # --- actions ------------------------------------------------------------------------------------------
 
     def _deciders(self, request: HttpRequest, name: str) -> dict[str, tuple[DecidingAdmin, Decision] | None]:
-        """Return who carries out a decision in each place, None where there is no such decision for this person."""
+        """Map each table to its ModelAdmin and its action called `name`, or to None if the user has no such action."""
         found: dict[str, tuple[DecidingAdmin, Decision] | None] = {}
         for place in stats.OPEN:
             try:
@@ -311,7 +311,7 @@ class AllJobsAdmin(WorkAdmin):
 
 
 def _fitting(jobs: Sequence[Job], deciders: dict[str, tuple[DecidingAdmin, Decision] | None]) -> Iterator[Fitting]:
-    """Yield who carries out a decision for which of these jobs; those that it means nothing for are in none."""
+    """Group the jobs by table, and omit those to which the action does not apply."""
     for place, decider in deciders.items():
         if decider is None:
             continue
@@ -341,7 +341,7 @@ def _gone(number: int) -> str:
 
 
 def _topic(job: Job) -> Text:
-    """Return the topic of a copy of an event, nothing for a task."""
+    """Return the topic of an event copy, or "" for a task's job."""
     if not job_labels.of_event(job):
         return ""
     return _("without a topic") if job.topic is None else formatting.showable(job.topic)
@@ -358,7 +358,7 @@ def _up_to(number: int) -> str:
 
 
 def _gathered(read: Callable[[Sequence[str]], Look], places: Sequence[str]) -> tuple[Look, list[Note]]:
-    """Return what is found in all places; if that takes too long in each by itself, and what is missing."""
+    """Query all tables together. After a timeout, query each separately and add a notice for any that times out again."""
     try:
         with bounded(QUICK):
             return read(places), []

@@ -1,4 +1,4 @@
-"""What the pages of jobs have in common, wherever the job is: in line, delayed, finished or dead."""
+"""The base class of the job pages: ready and running, delayed, parked, finished and dead letters."""
 
 from __future__ import annotations
 
@@ -55,23 +55,28 @@ MOST_OF_A_DESCRIPTION: Final = 200
 
 
 class BatchFilter(GivenFilter):
-    """The members of one batch; its page leads here."""
+    """Show only the members of one batch. The batch's page links to this filter."""
 
     title = _("batch")
     parameter_name = "batch"
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the members; asked for so that no index but theirs gives their order (`batches/stats_sql.py`)."""
+        """
+        Return the batch's members.
+
+        A range is used instead of equality so that only the batch index can provide the sort order, which makes
+        PostgreSQL choose that index (see `batches/stats_sql.py`).
+        """
         id = parsed_id(value)
         return queryset.none() if id is None else queryset.filter(batch_id__range=(id, id))
 
 
 class WorkAdmin(EventCopiesAdmin):
-    """The page of jobs in one of their places; one that moved on is found where it is now."""
+    """The admin page for one job table. The URL of a job that has moved to another table redirects there."""
 
     heavy: ClassVar[tuple[str, ...]] = ("payload", "errors", "constraints")
-    may_hold: ClassVar[bool] = True  # a slot or a key: what is done with holds nothing
-    search_fields = ("id",)  # shows the field; get_search_results does the search
+    may_hold: ClassVar[bool] = True  # False for jobs that have ended, which hold no slots or keys.
+    search_fields = ("id",)  # Makes Django show the search box; get_search_results() does the search.
     search_help_text = _("A job ID, an event ID, or part of a task path or topic")
     sortable_by: ClassVar[tuple[str, ...]] = ("job",)
     list_display_links = ("job",)
@@ -79,12 +84,12 @@ class WorkAdmin(EventCopiesAdmin):
     # --- the list -----------------------------------------------------------------------------------------
 
     def searches_text(self, term: str) -> bool:
-        """Return whether a search is for a path or a topic, which no index knows."""
+        """Return whether the term is part of a path or topic. Unlike ids, these are not indexed."""
         term = term.strip()
         return bool(term) and parsed_id(term) is None and parsed_event(term) is None
 
     def get_ordering(self, request: HttpRequest) -> Any:
-        """Return the order; members of a batch and copies of events the newest first, as their indexes have them."""
+        """Return the ordering. Batch members and event copies are listed newest first, to match their indexes."""
         if str(BatchFilter.parameter_name) in request.GET:
             return ("-batch_id", "-id")
         return NEWEST_EVENTS if by_event(request) else super().get_ordering(request)
@@ -92,7 +97,7 @@ class WorkAdmin(EventCopiesAdmin):
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
     ) -> tuple[QuerySet[Any], bool]:
-        """Return the job of an id, the copies of an event, or the jobs whose path or topic holds the text."""
+        """Search by job id, by event id, or for a substring of the task path or topic."""
         term = search_term.strip()
         if not term:
             return queryset, False
@@ -103,7 +108,7 @@ class WorkAdmin(EventCopiesAdmin):
         return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False
 
     def finish_list(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the other states; say where a job is whose ID was searched for and which is not in this list."""
+        """Add the state tabs. If a searched job id is in another table, add a link to that job."""
         super().finish_list(request, context)
         listed: Any = context["cl"]
         context["pgbus_tabs"] = tabs(self, request, tab_of(self, request))
@@ -112,12 +117,12 @@ class WorkAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("ID"), ordering="id")
     def job(self, obj: Any) -> str:
-        """Return the id as it stands in logs: without separators."""
+        """Return the id without thousands separators, as it appears in logs."""
         return str(obj.pk)
 
     @admin.display(description=_("task"))
     def task_path(self, obj: Any) -> SafeString:
-        """Return the stored path, marked if nothing can be imported from it here, and the topic of an event."""
+        """Return the task's path, with a warning if it cannot be imported, and the topic if the job is an event copy."""
         shown = shown_path(obj.task)
         if obj.found_task is None:
             shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
@@ -128,18 +133,18 @@ class WorkAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
-        """Return how it stands in a word or two; the colour only repeats it."""
+        """Return the job's status label."""
         return shown_standing(obj.standing)
 
     @admin.display(description=_("enqueued at"))
     def enqueued(self, obj: Any) -> str:
-        """Return when it got its id."""
+        """Return when the job was first enqueued."""
         return formatting.moment(obj.enqueued_at)
 
-    # --- one job ------------------------------------------------------------------------------------------
+    # --- detail page --------------------------------------------------------------------------------------
 
     def furnish(self, rows: Sequence[Any]) -> None:
-        """Attach to each row its task or handler, if it can be imported, and how it stands."""
+        """Attach to each row its status and its task or handler (None if the import fails), and mask secret keys."""
         paths = {_key(row) for row in rows}
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
         situation = job_status.situation()
@@ -153,11 +158,11 @@ class WorkAdmin(EventCopiesAdmin):
             row.standing = self.standing(row)
 
     def standing(self, row: Any) -> Standing | None:
-        """Return how a row stands; None where its page says it otherwise."""
+        """Return the status of a row. Subclasses override this; None means that no status is shown."""
         return None
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
-        """Return a job with what it takes to explain it."""
+        """Return the job with its display data attached."""
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
             self.furnish([obj])
@@ -166,7 +171,7 @@ class WorkAdmin(EventCopiesAdmin):
         return obj
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add how the job stands, what may be done, and how its attempts ended."""
+        """Add the job's status, action buttons, failed attempts, timeline and locks to the context."""
         super().finish_page(request, context)
         job: Any = context["original"]
         context |= {
@@ -195,7 +200,7 @@ class WorkAdmin(EventCopiesAdmin):
         ]
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Return the facts of a page; its batch, and what constrains a job, only where there is anything."""
+        """Return the fieldsets. The batch and constraint fields are included only if the job has them."""
         found = super().get_fieldsets(request, obj)
         if obj is not None and is_copy(obj):
             return self.event_fieldsets(found, obj)
@@ -208,17 +213,17 @@ class WorkAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("batch"))
     def member_of(self, obj: Any) -> SafeString | str:
-        """Return the batch that counts it, or has counted it."""
+        """Return the batch that the job belongs to."""
         return obj.batch_shown  # type: ignore[no-any-return]
 
     @admin.display(description=_("uniqueness key"))
     def unique_by(self, obj: Any) -> SafeString | str:
-        """Return the uniqueness key it carries, and from when to when it is held."""
+        """Return the job's uniqueness key and how long the job holds it."""
         return payloads.unique_by(obj.constraints)
 
     @admin.display(description=_("concurrency key"))
     def limited_to(self, obj: Any) -> SafeString | str:
-        """Return the limit it carries, as declared when it was enqueued."""
+        """Return the job's concurrency limit, as declared when the job was enqueued."""
         return payloads.limited_to(obj.constraints)
 
     @admin.display(description=_("arguments"))
@@ -235,11 +240,11 @@ class WorkAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("worker"))
     def worker_name(self, obj: Any) -> str:
-        """Return the name of the worker, or its id once it is forgotten."""
+        """Return the worker's name, or its id if the worker's row has been deleted."""
         return obj.situation.name_of(obj.worker) if obj.worker else self.get_empty_value_display()
 
     def _batch(self, request: HttpRequest, id: int | None) -> SafeString | str:
-        """Return a batch, linked for those who may see it while it is kept; nothing for no batch."""
+        """Return the batch id, as a link if the batch still exists and the user may view it. Return "" for None."""
         if id is None:
             return ""
         if not (url := self.link(request, Batch, "change", quote(id))):
@@ -251,12 +256,12 @@ class WorkAdmin(EventCopiesAdmin):
         described = formatting.shortened(found[0], MOST_OF_A_DESCRIPTION)
         return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described)
 
-    # --- elsewhere ----------------------------------------------------------------------------------------
+    # --- jobs in other tables -----------------------------------------------------------------------------
 
     def _get_obj_does_not_exist_redirect(
         self, request: HttpRequest, opts: Any, object_id: str
     ) -> HttpResponseRedirect | HttpResponse:
-        """Lead to where the job is now: jobs move while people read."""
+        """Redirect to the job's current page. Jobs move between tables as their state changes."""
         pk = parsed_id(unquote(object_id))
         if pk is not None and (found := self._elsewhere(request, pk)):
             self.message_user(request, found["text"], messages.INFO)
@@ -265,7 +270,7 @@ class WorkAdmin(EventCopiesAdmin):
         return missing
 
     def whereabouts(self, request: HttpRequest, pk: Any) -> str:
-        """Return the address of the page that shows a job now, empty if there is none for this person."""
+        """Return the URL of the page that currently shows the job, or "" if the user cannot view one."""
         found = lifecycle.find(pk)
         return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
 

@@ -1,4 +1,4 @@
-"""Dead letters: why a job gave up, and what to do about it."""
+"""The dead letters page: jobs that failed permanently, with actions to redrive or discard them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
 
-MOST_NAMED: Final = 10  # that could not be redriven
+MOST_NAMED: Final = 10  # The number of failed redrives that get an individual message.
 MOST_OF_A_KEY: Final = 200
 
 
@@ -47,7 +47,7 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[Done]:
 
 
 def _stay(refused: Mapping[int, Entered]) -> Iterator[Done]:
-    """Yield why each one that cannot enter stays; beyond the first few only how many."""
+    """Yield the reason for each of the first `MOST_NAMED` dead letters that were not redriven, then a count of the rest."""
     named = sorted(refused)[:MOST_NAMED]
     names = key_names.names_of(named)
     for id in named:
@@ -172,7 +172,7 @@ DISCARD: Final = Decision(
 
 
 class DeadLetterAdmin(WorkAdmin):
-    """What gave up."""
+    """The admin page for jobs that failed permanently."""
 
     decisions = (REDRIVE, DISCARD)
     actions = (REDRIVE.as_action(), DISCARD.as_action())
@@ -193,27 +193,27 @@ class DeadLetterAdmin(WorkAdmin):
     )
 
     def has_redrive_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may redrive."""
+        """Return whether the user may redrive dead letters."""
         return self.may(request, REDRIVE)
 
     def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may discard dead letters."""
+        """Return whether the user may discard dead letters."""
         return self.may(request, DISCARD)
 
     def furnish(self, rows: Sequence[Any]) -> None:
-        """Attach the last error too: two short texts for each row, whatever the history weighs."""
+        """Also attach a summary of each row's last error, without loading its whole error history."""
         super().furnish(rows)
         errors = last_errors([row.pk for row in rows])
         for row in rows:
             row.last_error = errors.get(row.pk, "")
 
     def standing(self, row: Any) -> Standing:
-        """Return why it gave up."""
+        """Return the dead letter's status, with the reason why it is not retried."""
         return job_status.ended("dead", _reason(row))
 
     @admin.display(description=_("why"))
     def why(self, obj: Any) -> SafeString:
-        """Return its last error and the reason it was given up for."""
+        """Return the job's last error and the reason why it became a dead letter."""
         return format_html(
             '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
             obj.last_error,
@@ -222,17 +222,17 @@ class DeadLetterAdmin(WorkAdmin):
 
     @admin.display(description=_("reason"))
     def reason_text(self, obj: Any) -> str:
-        """Return why it was given up."""
+        """Return the reason why the job became a dead letter."""
         return str(obj.get_reason_display())
 
     @admin.display(description=_("died at"), ordering="died_at")
     def died(self, obj: Any) -> str:
-        """Return when it was given up."""
+        """Return when the job became a dead letter."""
         return formatting.moment(obj.died_at)
 
     @admin.display(description=_("started at"))
     def started(self, obj: Any) -> str:
-        """Return when its last run began."""
+        """Return when the job's last run started."""
         return formatting.moment(obj.started_at) or self.get_empty_value_display()
 
 
@@ -242,7 +242,7 @@ def _reason(letter: DeadLetter) -> str:
 
 
 def last_errors(ids: Sequence[int]) -> dict[int, str]:
-    """Return the line that says what each of these dead letters died of, in one query."""
+    """Return a one-line summary of each dead letter's last error, using one query."""
     last = KeyTransform("-1", "errors")
     rows = (
         DeadLetter.objects.using(database())

@@ -1,7 +1,8 @@
 """
-Copies of events among the jobs: one handler's copy is a message like a task's, and stands in the same lists.
+Display event copies in the job pages.
 
-Its page says what was published and leads to the other handlers' copies.
+Publishing an event creates one job per subscribed handler, called a copy. Copies appear in the same lists as other
+jobs. A copy's page shows the published event and links to the other handlers' copies.
 """
 
 from __future__ import annotations
@@ -33,31 +34,31 @@ from django_pgbus.events.stats import MOST_COPIES, Copy
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
-# What stands in place of a field of a task; what a handler returns is not kept.
+# Maps a task field to the fields that replace it for an event copy. A handler's return value is not stored.
 OF_EVENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
 
 
 def is_copy(row: Any) -> bool:
-    """Return whether a row is a handler's copy of an event, though it may have been written past us and lack a half."""
+    """Return whether the row is an event copy. A row inserted without `publish` may lack its event id or its topic."""
     return row.event_id is not None or row.topic is not None
 
 
 def standing(copy: Copy, situation: Situation) -> Standing:
-    """Return how a copy of an event stands, wherever it is."""
+    """Return the status of an event copy in any job table."""
     if copy.place in {"dead", "done"}:
         return job_labels.ended(copy.state, copy.note if copy.place == "done" else copy.reason, copy.attempts)
     return job_status.standing(copy, situation)
 
 
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
-    """Return the copies that stand in lists which this person may see."""
+    """Return the copies that are in tables the user may view."""
     return [copy for copy in copies if page.link(request, TABLES[copy.place])]
 
 
 def copy_rows(
     page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], situation: Situation
 ) -> list[dict[str, Any]]:
-    """Return what the tables of copies show: links and decisions only for those who may follow and take them."""
+    """Return template rows for a table of copies. Links and buttons are included only if the user has permission."""
     handlers = {path: handler_at(path) for path in {copy.task for copy in copies}}
     rows = []
     for copy in copies:
@@ -88,7 +89,7 @@ def copy_rows(
 
 
 def _due(copy: Copy, handler: Any) -> str:
-    """Return when a delayed copy is tried again, and which attempt that is."""
+    """Return when a delayed copy is due and, for a retry, the number of the next attempt."""
     if copy.due_at is None:
         return ""
     due = gettext("due %(time)s") % {"time": formatting.clock(copy.due_at)}
@@ -107,10 +108,10 @@ def _decisions(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[dict[
 
 
 class EventCopiesAdmin(DecidingAdmin):
-    """What the page of a job shows of an event, if it is a handler's copy of one."""
+    """Add the event's fields to the detail page of a job that is an event copy."""
 
     def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
-        """Return the facts of a copy: the event in place of the task, and nothing that events do not have."""
+        """Adapt a job's fieldsets to an event copy: replace the task fields by event fields, and drop the result."""
         once = ("counts_once",) if obj.constraints is not None else ()
         headers = ("headers_text",) if event_payloads.headers(obj.payload, obj.found_task) else ()
         event = {"fields": ("topic_text", *once, "event_text", "handler_path", "payload_text", *headers)}
@@ -124,7 +125,7 @@ class EventCopiesAdmin(DecidingAdmin):
         return [(_("Event"), event), *others]
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the copies that other handlers have of the same event, or this one's other deliveries."""
+        """Add the other copies of the same event to the context."""
         job: Any = context["original"]
         if job.event_id is None:
             return
@@ -137,22 +138,22 @@ class EventCopiesAdmin(DecidingAdmin):
 
     @admin.display(description=_("topic"))
     def topic_text(self, obj: Any) -> SafeString:
-        """Return the topic it was published under, or that it has none."""
+        """Return the topic under which the event was published, or a placeholder."""
         return shown_topic(obj.topic)
 
     @admin.display(description=_("published at"))
     def published(self, obj: Any) -> str:
-        """Return when it was published."""
+        """Return when the event was published."""
         return formatting.moment(obj.enqueued_at)
 
     @admin.display(description=_("event"))
     def event_text(self, obj: Any) -> SafeString | str:
-        """Return the id of the event, linked to all that became of it."""
+        """Return the event id, linked to the event's status on the events page."""
         return obj.event_shown  # type: ignore[no-any-return]
 
     @admin.display(description=_("handler"))
     def handler_path(self, obj: Any) -> SafeString:
-        """Return the stored path, marked if nothing can be imported from it here."""
+        """Return the handler's path, with a warning if it cannot be imported."""
         shown = shown_path(obj.task)
         if obj.found_task is not None:
             return shown
@@ -160,12 +161,12 @@ class EventCopiesAdmin(DecidingAdmin):
 
     @admin.display(description=_("idempotent"))
     def counts_once(self, obj: Any) -> str:
-        """Return what it means that it claims its event."""
+        """Explain that the handler is idempotent. This field is shown only for such handlers."""
         return gettext("yes: at most one run of this handler is recorded as handling this event")
 
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:
-        """Return what was published, sensitive values masked."""
+        """Return the event's payload with sensitive values masked."""
         shown = format_html("<pre>{}</pre>", event_payloads.payload(obj.payload, obj.found_task))
         if obj.found_task is not None:
             return shown
@@ -174,11 +175,11 @@ class EventCopiesAdmin(DecidingAdmin):
 
     @admin.display(description=_("headers"))
     def headers_text(self, obj: Any) -> SafeString:
-        """Return what travels with it."""
+        """Return the event's headers with sensitive values masked."""
         return format_html("<pre>{}</pre>", event_payloads.headers(obj.payload, obj.found_task))
 
     def event_link(self, request: HttpRequest, event: Any) -> SafeString | str:
-        """Return the id of an event, linked for those who may see the page of events; nothing for none."""
+        """Return the event id, as a link if the user may view the events page. Return "" for None."""
         if event is None:
             return ""
         if not (url := self.link(request, Subscription, q=event)):

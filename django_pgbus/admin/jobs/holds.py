@@ -1,4 +1,4 @@
-"""What a job holds, and who holds what a parked one waits for."""
+"""The table of locks on a job's detail page: the slots and uniqueness keys that the job holds or waits for."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from django_pgbus.queues.models import Message
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
-MOST: Final = 20  # holders that are named
+MOST: Final = 20  # The maximum number of slots, and of keys, that are listed.
 UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
 
 def held(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any]]:
-    """Return the slot and the keys that a job holds, and for a parked one who is in its way; as far as a person may see."""
+    """Return rows for the locks that a job holds or waits for, limited to the kinds that the user may view."""
     user: Any = request.user
     rows: list[dict[str, Any]] = []
     if user.has_perm("pgbus.view_semaphore"):
@@ -37,7 +37,7 @@ def held(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any
 
 def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
     waits = isinstance(job, BlockedExecution) and job.waits_for == BlockedExecution.WaitsFor.SEMAPHORE
-    # When the lease of the holder's job ends, or has ended: that of its slot is longer.
+    # Fetch the holding job's lease too. It expires before the slot's lease, so it shows an unresponsive worker sooner.
     lease = Message.objects.filter(pk=OuterRef("message_id")).values("leased_until")
     slots = Slot.objects.using(database()).annotate(job_leased_until=Subquery(lease))
     mine = slots.filter(key=job.key).order_by("ordinal") if waits else slots.filter(message_id=job.pk)
@@ -62,7 +62,7 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
 
 
 def _until(slot: Any, now: datetime) -> str:
-    """Return how long a slot is kept, or since when whoever holds it is silent."""
+    """Describe how long a slot is held and, if its holder's lease has expired, when that happened."""
     if slot.leased_until is None:
         return gettext("reserved until the job runs")
     if slot.job_leased_until is not None and slot.job_leased_until < now:

@@ -1,4 +1,4 @@
-"""What one line says of a job, wherever it is: how it stands, why, and since or until when."""
+"""The texts in one row of the combined job list: the job's status, the reason for it, and the relevant time."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ MOST_OF_A_KEY: Final = 60
 
 
 def standing(job: Job, now: Situation, *, has_code: bool) -> Standing:
-    """Return how a job stands."""
+    """Return the status of a job in any table."""
     if job.place in {stats.DEAD, stats.DONE}:
         return ended(job.state, job.reason, job.attempts)
     return job_status.with_code(job_status.standing(job, now), has_code=has_code)
 
 
 def ended(state: str, reason: str, attempts: int) -> Standing:
-    """Return how a job stands that has ended: for which reason it died, or with what was noted when it ended."""
+    """Return the status of a job that has ended. `reason` is a dead letter's reason or a finished job's note."""
     match state:
         case "dead":
             return job_status.ended(state, end(reason, attempts))
@@ -42,7 +42,7 @@ def ended(state: str, reason: str, attempts: int) -> Standing:
 
 
 def why(job: Job, stands: Standing, code: Any) -> str:
-    """Return in a sentence why it is where it is; which attempt comes next, of how many, and when."""
+    """Return a sentence that explains the job's current state."""
     waits = job.place == stats.DELAYED and stands.kind is Kind.WAITING
     if waits and job.reason == Delayed.Reason.RETRY:
         return next_attempt(job, code)
@@ -54,13 +54,13 @@ def why(job: Job, stands: Standing, code: Any) -> str:
             if job.waits_for == "key"
             else gettext("Parked for a slot of the key")
         )
-    if stands.reason is job_status.NO_CODE:  # in full on its own page: a list may have fifty of them
+    if stands.reason is job_status.NO_CODE:  # Keep it short in the list; the detail page has the full text.
         return gettext("Its code cannot be imported. It may have been renamed or removed, or is not deployed here yet.")
     return str(stands.reason)
 
 
 def next_attempt(job: Any, code: Any) -> str:
-    """Return which attempt comes next, of how many, and when, of a job that is tried again."""
+    """Return the number and time of a retrying job's next attempt, with the maximum number of attempts."""
     told = {
         "attempt": formatting.number(job.attempts + 1),
         "most": formatting.number(most_attempts(code, of_event=of_event(job))),
@@ -70,17 +70,17 @@ def next_attempt(job: Any, code: Any) -> str:
 
 
 def key(job: Job) -> str:
-    """Return as much of the key that a parked job waits for as fits, as it was chosen."""
+    """Return the shortened display name of the key that a parked job waits for."""
     return formatting.shortened(payloads.chosen_key(job.key, job.constraints), MOST_OF_A_KEY) if job.key else ""
 
 
 def error(job: Job) -> str:
-    """Return what its last attempt failed of, nothing if it has not failed or is done with."""
+    """Return a summary of the job's last error, or "" if the job has not failed or is finished."""
     return "" if job.place == stats.DONE or not job.exception else payloads.last_line(job.exception, job.traceback)
 
 
 def when(job: Job, now: datetime) -> tuple[str, str]:
-    """Return how long it has been so, or how far off its time is, and the moment."""
+    """Return the job's due time or last state change, both as a relative time and as a clock time."""
     if job.place == stats.DELAYED or (job.place == stats.PARKED and job.due_at is not None and job.due_at > now):
         assert job.due_at is not None
         left = (job.due_at - now).total_seconds()
@@ -93,17 +93,17 @@ def when(job: Job, now: datetime) -> tuple[str, str]:
 
 
 def of_event(job: Any) -> bool:
-    """Return whether it is a handler's copy of an event."""
+    """Return whether the job is an event copy."""
     return job.event_id is not None or job.topic is not None
 
 
 def code_at(path: str, *, of_event: bool) -> Any:
-    """Return what a path leads to, or None: the handler of an event, or a task."""
+    """Import and return the event handler or task at `path`, or return None if that fails."""
     return handler_at(path) if of_event else task_at(path)
 
 
 def most_attempts(code: Any, *, of_event: bool) -> int:
-    """Return after how many attempts a job is given up; the setting where its code does not say, or is not found."""
+    """Return the attempt limit of a task or handler. Use `MAX_ATTEMPTS` if it declares none or `code` is None."""
     declared = None
     if code is not None:
         declared = code.policy.max_attempts if of_event else policy_of(code).max_attempts

@@ -1,4 +1,4 @@
-"""Jobs in the line, delayed and finished: lists and pages."""
+"""The admin pages for ready and running jobs, delayed jobs and finished jobs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ WORK: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
 
 
 class MessageAdmin(AllJobsAdmin):
-    """All jobs in one list; and the line by itself: what is ready, and what a worker has."""
+    """The admin page for ready and running jobs. Without a filter, it lists jobs in all states."""
 
     decisions = (HAND_BACK, DISCARD)
     actions = (HAND_BACK.as_action(), DISCARD.as_action())
@@ -46,19 +46,19 @@ class MessageAdmin(AllJobsAdmin):
     )
 
     def has_hand_back_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may take jobs from their workers."""
+        """Return whether the user may requeue running jobs."""
         return self.may(request, HAND_BACK)
 
     def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may discard jobs."""
+        """Return whether the user may discard jobs."""
         return self.may(request, DISCARD)
 
     def standing(self, row: Any) -> Standing:
-        """Return how it stands in the line."""
+        """Return the status of a ready or running job."""
         return job_status.with_code(job_status.in_line(row, row.situation), has_code=row.found_task is not None)
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
-        """Return a job and, if it is ready, how many go before it."""
+        """Return the job. If it is ready, also attach the number of jobs ahead of it."""
         job = super().get_object(request, object_id, from_field)
         if job is not None:
             waits = job.leased_until is None
@@ -67,13 +67,13 @@ class MessageAdmin(AllJobsAdmin):
 
     @admin.display(description=_("time in state"))
     def so_long(self, obj: Any) -> str:
-        """Return for how long it has stood so: with its worker, or in the line."""
+        """Return how long the job has been running or, if it is ready, waiting."""
         since = obj.claimed_at if obj.leased_until and obj.claimed_at else obj.ready_at
         return formatting.between(since, obj.situation.pauses.now)
 
     @admin.display(description=_("suspect"))
     def suspicion(self, obj: Any) -> str:
-        """Return whether it was there when a process ended."""
+        """Return whether the job is a suspect: one that was running when its worker process died."""
         return (
             gettext("yes: a process exited while running this job, so it runs in isolation")
             if obj.suspect
@@ -82,7 +82,7 @@ class MessageAdmin(AllJobsAdmin):
 
     @admin.display(description=_("position in queue"))
     def place(self, obj: Any) -> str:
-        """Return how many go before it."""
+        """Return the number of jobs ahead of this one in its queue."""
         if obj.ahead is None:
             return gettext("claimed by a worker")
         if not obj.ahead:
@@ -92,27 +92,27 @@ class MessageAdmin(AllJobsAdmin):
 
     @admin.display(description=_("ready since"))
     def in_line_since(self, obj: Any) -> str:
-        """Return since when it stands in the line."""
+        """Return when the job became ready."""
         return _since(obj.ready_at, obj)
 
     @admin.display(description=_("worker"))
     def worker_now(self, obj: Any) -> str:
-        """Return the worker that has it."""
+        """Return the worker that currently holds the job."""
         return self.worker_name(obj) if obj.leased_until else self.get_empty_value_display()
 
     @admin.display(description=_("claimed at"))
     def claimed(self, obj: Any) -> str:
-        """Return when its worker took it."""
+        """Return when the worker claimed the job."""
         return _since(obj.claimed_at, obj) if obj.leased_until else self.get_empty_value_display()
 
     @admin.display(description=_("leased until"))
     def lease(self, obj: Any) -> str:
-        """Return until when it is its worker's, unless renewed."""
+        """Return when the job's lease expires unless the worker renews it."""
         return formatting.moment(obj.leased_until) or self.get_empty_value_display()
 
 
 class DelayedAdmin(WorkAdmin):
-    """What waits for its time."""
+    """The admin page for jobs that are due at a later time, including retries."""
 
     decisions = (RUN_NOW, DISCARD)
     actions = (RUN_NOW.as_action(), DISCARD.as_action())
@@ -132,15 +132,15 @@ class DelayedAdmin(WorkAdmin):
     )
 
     def has_run_now_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may let jobs run before their time."""
+        """Return whether the user may run jobs before they are due."""
         return self.may(request, RUN_NOW)
 
     def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may discard jobs."""
+        """Return whether the user may discard jobs."""
         return self.may(request, DISCARD)
 
     def standing(self, row: Any) -> Standing:
-        """Return what it waits for."""
+        """Return the status of a delayed job. For a retry, include the next attempt."""
         stands = job_status.with_code(job_status.later(row, row.situation), has_code=row.found_task is not None)
         if stands.kind is Kind.WAITING and row.reason == Delayed.Reason.RETRY:
             return replace(stands, reason=f"{stands.reason} {job_labels.next_attempt(row, row.found_task)}")
@@ -148,14 +148,14 @@ class DelayedAdmin(WorkAdmin):
 
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:
-        """Return when it may run, and how far off that is."""
+        """Return the job's due time, both as a timestamp and relative to now."""
         left = (obj.due_at - obj.situation.pauses.now).total_seconds()
         told = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
         return f"{formatting.moment(obj.due_at)} ({told % {'age': formatting.age(abs(left))}})"
 
 
 class ArchivedAdmin(WorkAdmin):
-    """What finished."""
+    """The admin page for finished jobs: succeeded, skipped or discarded."""
 
     heavy = ("payload", "errors", "constraints", "result")
     may_hold = False
@@ -174,7 +174,7 @@ class ArchivedAdmin(WorkAdmin):
     )
 
     def standing(self, row: Any) -> Standing:
-        """Return how it ended."""
+        """Return the job's outcome as a status."""
         if row.outcome == Archived.Outcome.DISCARDED:
             return job_status.ended(row.outcome, _("It was discarded and never runs again."))
         if row.outcome == Archived.Outcome.SKIPPED:
@@ -185,28 +185,28 @@ class ArchivedAdmin(WorkAdmin):
 
     @admin.display(description=_("ran for"))
     def ran_for(self, obj: Any) -> str:
-        """Return how long its last run took."""
+        """Return how long the job's last run took."""
         return formatting.between(obj.started_at, obj.finished_at) or self.get_empty_value_display()
 
     @admin.display(description=_("finished at"), ordering="finished_at")
     def finished(self, obj: Any) -> str:
-        """Return when it finished."""
+        """Return when the job finished."""
         return formatting.moment(obj.finished_at)
 
     @admin.display(description=_("started at"))
     def started(self, obj: Any) -> str:
-        """Return when its last run began."""
+        """Return when the job's last run started."""
         return formatting.moment(obj.started_at) or self.get_empty_value_display()
 
     @admin.display(description=_("note"))
     def note_text(self, obj: Any) -> str:
-        """Return what was noted when it ended; why it was skipped, in words."""
+        """Return the note stored with the finished job. For a skipped job, explain why it was skipped."""
         noted = event_payloads.why_skipped(obj.note) if obj.outcome == Archived.Outcome.SKIPPED else obj.note
         return str(noted) or self.get_empty_value_display()
 
     @admin.display(description=_("result"))
     def result_text(self, obj: Any) -> SafeString | str:
-        """Return what the task returned, without sensitive arguments."""
+        """Return the task's return value, with the values of sensitive arguments removed."""
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
         return format_html("<pre>{}</pre>", payloads.result(obj.result, obj.payload, obj.found_task))

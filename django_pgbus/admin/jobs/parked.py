@@ -1,4 +1,4 @@
-"""Parked jobs: what each waits for, since when, and what may be decided about it."""
+"""The admin page for parked jobs, which are waiting for a concurrency slot or a uniqueness key."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from django_pgbus.diagnostics.job_status import Standing
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction import secret_keys
 
-MOST_OF_A_KEY: Final = 60  # in the list
-IN_LINE: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # as they are let in
+MOST_OF_A_KEY: Final = 60  # The length of a key in the change list.
+IN_LINE: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # The order of promotion.
 
 
 class WaitsForFilter(ChoiceFilter):
-    """A slot, or a uniqueness key."""
+    """Filter by whether a job waits for a slot or for a uniqueness key."""
 
     title = _("waits for")
     parameter_name = "waits_for"
@@ -40,23 +40,23 @@ class WaitsForFilter(ChoiceFilter):
 
 
 class KeyFilter(GivenFilter):
-    """One key as it is stored; the page of locks leads here."""
+    """Show only the jobs that wait for one key. The locks page links to this filter."""
 
     title = _("key")
     parameter_name = "key"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
-        """Return the given key, or a mask for the reference to a key with a secret."""
+        """Return the current key as the only choice. Its label is masked if the key contains a secret."""
         given = super().lookups(request, model_admin)
         return [(value, label if secret_keys.resolve(value) == value else MASK) for value, label in given]
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return who waits for the key, found by the index of the line."""
+        """Return the jobs that wait for the key. The `waits_for` condition lets PostgreSQL use the index."""
         return queryset.filter(waits_for__in=BlockedExecution.WaitsFor.values, key=secret_keys.resolve(value))
 
 
 class ParkedAdmin(WorkAdmin):
-    """Who waits for a slot or for a uniqueness key."""
+    """The admin page for jobs that wait for a slot or a uniqueness key."""
 
     decisions = (RUN_NOW, DISCARD)
     actions = (RUN_NOW.as_action(), DISCARD.as_action())
@@ -76,25 +76,25 @@ class ParkedAdmin(WorkAdmin):
     )
 
     def has_run_now_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may let jobs run before their time."""
+        """Return whether the user may run jobs before they are due."""
         return self.may(request, RUN_NOW)
 
     def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether this person may discard jobs."""
+        """Return whether the user may discard jobs."""
         return self.may(request, DISCARD)
 
     def get_ordering(self, request: HttpRequest) -> Any:
-        """Return who waits longest first; of one key, who is let in first; of one batch, as everywhere."""
+        """List the longest wait first. For a single key use promotion order, and for a batch list the newest first."""
         if "batch" in request.GET:
             return super().get_ordering(request)
         return IN_LINE if {"key", "waits_for"} <= request.GET.keys() else ("parked_at",)
 
     def standing(self, row: Any) -> Standing:
-        """Return what it waits for."""
+        """Return the status of a parked job."""
         return job_status.with_code(job_status.parked(row, row.situation), has_code=row.found_task is not None)
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the way to the locks."""
+        """Add a button that opens the locks page for the job's key."""
         super().finish_page(request, context)
         key = payloads.key_reference(context["original"].key, context["original"].constraints)
         if url := self.link(request, Semaphore, q=key):
@@ -102,22 +102,22 @@ class ParkedAdmin(WorkAdmin):
 
     @admin.display(description=_("waits for"))
     def what(self, obj: Any) -> str:
-        """Return what it waits for."""
+        """Return whether the job waits for a slot or for a uniqueness key."""
         return str(obj.get_waits_for_display())
 
     @admin.display(description=_("key"))
     def key_start(self, obj: Any) -> SafeString:
-        """Return as much of the key as fits the list."""
+        """Return the key, shortened to fit the list."""
         return _code(formatting.shortened(payloads.chosen_key(obj.key, obj.constraints), MOST_OF_A_KEY))
 
     @admin.display(description=_("key"))
     def key_text(self, obj: Any) -> SafeString:
-        """Return the key it waits for."""
+        """Return the full key that the job waits for."""
         return _code(payloads.chosen_key(obj.key, obj.constraints))
 
     @admin.display(description=_("semaphore"))
     def limited_by(self, obj: Any) -> SafeString | str:
-        """Return the key of the semaphore it needs a slot of."""
+        """Return the concurrency key for which the job needs a slot."""
         return (
             _code(payloads.chosen_key(obj.semaphore, obj.constraints))
             if obj.semaphore
@@ -126,7 +126,7 @@ class ParkedAdmin(WorkAdmin):
 
     @admin.display(description=_("parked for"), ordering="parked_at")
     def waited(self, obj: Any) -> SafeString:
-        """Return for how long it is parked, and since when."""
+        """Return how long the job has been parked, with the start time below."""
         return format_html(
             '{}<br><span class="pgbus-quiet">{}</span>',
             formatting.between(obj.parked_at, obj.situation.pauses.now),
@@ -135,7 +135,7 @@ class ParkedAdmin(WorkAdmin):
 
     @admin.display(description=_("parked since"))
     def since(self, obj: Any) -> str:
-        """Return since when it is parked, and for how long that is."""
+        """Return when the job was parked and how long ago that was."""
         waited = (obj.situation.pauses.now - obj.parked_at).total_seconds()
         return gettext("%(time)s, for %(age)s") % {
             "time": formatting.moment(obj.parked_at),
@@ -144,7 +144,7 @@ class ParkedAdmin(WorkAdmin):
 
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:
-        """Return when it may be let in, empty for one that may be now."""
+        """Return the earliest time at which the job can be promoted, if it has one."""
         return formatting.clock(obj.due_at) or self.get_empty_value_display()
 
 

@@ -1,4 +1,4 @@
-"""The tabs above every list of jobs: all of them, and each state with its number."""
+"""The tabs above the job lists: "All", and one tab per state with its job count."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import stats
 
-QUICK: Final = 2_000  # milliseconds; numbers that take longer are left out
+QUICK: Final = 2_000  # If counting takes longer, the tabs are shown without counts.
 ALL: Final = "all"
 TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
     (ALL, _("All"), Message, {}),
@@ -31,7 +31,7 @@ TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
 
 
 def tabs(page: Any, request: HttpRequest, current: str) -> list[dict[str, Any]]:
-    """Return the tabs that a person may follow; `current` names the one that is open."""
+    """Return the tabs that the user may view. `current` is the name of the active tab."""
     try:
         with bounded(QUICK):
             counts = stats.counts()
@@ -51,7 +51,7 @@ def tabs(page: Any, request: HttpRequest, current: str) -> list[dict[str, Any]]:
 
 
 def tab_of(page: ModelAdmin[Any], request: HttpRequest) -> str:
-    """Return which tab the list of a model is, with these filters; nothing where it is none of them."""
+    """Return the name of the tab that matches the page's model and filters, or "" if none does."""
     asked = {name: request.GET.get(name) for name in ("state", "reason")}
     for name, _label, model, query in TABS[1:]:
         if page.model is model and {key: value for key, value in asked.items() if value} == query:

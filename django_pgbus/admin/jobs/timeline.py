@@ -1,4 +1,4 @@
-"""What happened to a job, in order: one table from being enqueued to its end, or to what comes next."""
+"""The timeline on a job's detail page: past and upcoming steps in chronological order."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """One thing that happened, or that comes: `kind` colours it as a state is coloured, `detail` says more."""
+    """One past or upcoming step of a job. `kind` selects the colour, as it does for status labels."""
 
     at: datetime
     text: Text
@@ -30,7 +30,7 @@ class Step:
 
 
 def timeline(job: Any, attempts: Sequence[Attempt]) -> list[dict[str, Any]]:
-    """Return what happened to a job and what comes, in order, and the time from one step to the next."""
+    """Return template rows for the job's steps in order, each with the time since the previous step."""
     now: datetime = job.situation.pauses.now
     known = sorted([*_past(job, attempts), *_present(job)], key=lambda step: step.at)
     shown = []
@@ -66,7 +66,7 @@ def _past(job: Any, attempts: Sequence[Attempt]) -> Iterator[Step]:
 
 
 def _present(job: Any) -> Iterator[Step]:
-    """Yield how it came to where it is, and what is known to come."""
+    """Yield the steps that led to the job's current state, and any known upcoming step."""
     if isinstance(job, Message):
         yield from _in_line(job)
     elif isinstance(job, Delayed):
@@ -130,12 +130,12 @@ def _run(job: Any) -> Iterator[Step]:
 
 
 def _on(job: Any) -> str:
-    """Return on which worker, nothing where that is not known."""
+    """Return "on <worker name>", or "" if the job has no worker."""
     if not job.worker:
         return ""
     return gettext("on %(worker)s") % {"worker": formatting.showable(job.situation.name_of(job.worker))}
 
 
 def _alike(at: datetime | None, other: datetime) -> datetime | None:
-    """Return a time from a history as the database's times are: without USE_TZ they have no zone."""
+    """Make `at` naive if `other` is, so that they can be compared. Database timestamps are naive without USE_TZ."""
     return at if at is None or is_aware(other) else make_naive(at)

@@ -1,8 +1,8 @@
 """
-What a person may decide about one key: release its slots, discard who is parked for it, discard a uniqueness lock.
+Admin actions on one key: release its slots, discard its parked jobs, or discard a uniqueness lock.
 
-A key holds anything, so it travels in the query string of the confirmation, to which that page posts back, and never in
-a path. What the person was shown travels in hidden fields; what came since is left alone.
+A key may contain any character, so it is passed in the confirmation page's query string instead of its path. Hidden
+form fields record what the operator saw, so that later arrivals are not affected.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from django_pgbus.uniqueness.stats import LockStats
 
 
 class Release(KeyDecision):
-    """Frees the slots of a key; of jobs that run only if exactly those were shown, with the sterner text."""
+    """Release the slots of a key. A running job loses its slot only if the operator confirmed that specific run."""
 
     name = "release"
     permissions = ("pgbus.view_semaphore", "pgbus.release_slot")
@@ -48,12 +48,12 @@ class Release(KeyDecision):
     gone = _("Nothing was changed: no slot of this key is held any more.")
 
     def find(self, query: QueryDict) -> KeyStats | None:
-        """Return the key if somebody holds a slot of it."""
+        """Return the key's statistics if any of its slots is held."""
         found = _limited(query)
         return found if found and found.slots else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
-        """Return the plain text, or the sterner one where a holder runs under a lease."""
+        """Return the confirmation texts, with a stronger warning if a slot holder is running."""
         slots, running = found.slots.number, len(found.leased)
         number = {"number": formatting.count(found.slots)}
         button = ngettext("Release %(number)s slot", "Release %(number)s slots", slots) % number
@@ -93,7 +93,7 @@ class Release(KeyDecision):
         }
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Free them, and say how many; runs that were not confirmed keep theirs."""
+        """Release the slots and report the count. Running jobs that were not confirmed keep their slots."""
         shown = _runs(form.get("running", ""))
         kept = [run for run in _runs(",".join(found.leased)) if run not in shown]
 
@@ -117,7 +117,7 @@ class Release(KeyDecision):
 
 
 class DiscardParked(KeyDecision):
-    """Discards who is parked for a slot of a key, up to the highest id that was shown."""
+    """Discard the jobs that are parked for a slot of a key, up to the highest id at the time of confirmation."""
 
     name = "discard_parked"
     permissions = ("pgbus.view_semaphore", "pgbus.discard_parked")
@@ -125,12 +125,12 @@ class DiscardParked(KeyDecision):
     gone = _("Nothing was changed: no job is parked for this key any more.")
 
     def find(self, query: QueryDict) -> KeyStats | None:
-        """Return the key if somebody is parked for it."""
+        """Return the key's statistics if any job is parked for it."""
         found = _limited(query)
         return found if found and found.parked else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
-        """Return the text that names how many."""
+        """Return the confirmation texts, which include the number of parked jobs."""
         number = {"number": formatting.count(found.parked)}
         many = found.parked.number
         return {
@@ -149,11 +149,11 @@ class DiscardParked(KeyDecision):
         }
 
     def confirmed(self, form: QueryDict) -> bool:
-        """Return whether a form says up to which id."""
+        """Also require a valid `up_to` job id in the form."""
         return super().confirmed(form) and parsed_id(form.get("up_to", "")) is not None
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Discard them batch by batch; the log says before what was decided, and after what was done."""
+        """Discard the jobs. That takes several transactions, so log once before and once after."""
         up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
         about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
         log(about, gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})
@@ -165,7 +165,7 @@ class DiscardParked(KeyDecision):
 
 
 class DiscardLock(KeyDecision):
-    """Frees a uniqueness key that the very job or batch that was shown holds, which itself stays."""
+    """Release a uniqueness key if the job or batch that was shown still holds it. The holder is not changed."""
 
     name = "discard_lock"
     permissions = ("pgbus.view_uniquenesskey", "pgbus.discard_lock")
@@ -173,13 +173,13 @@ class DiscardLock(KeyDecision):
     gone = _("Nothing was changed: the job or batch does not hold this lock any more.")
 
     def find(self, query: QueryDict) -> LockStats | None:
-        """Return the lock if whoever was shown still holds it."""
+        """Return the lock if the job or batch named in the query string still holds it."""
         key = secret_keys.resolve(query.get("key", ""))
         found = None if why_unusable(key) else uniqueness_stats.lock(key)
         return key_names.masked_locks([found])[0] if found and str(found.message) == query.get("job") else None
 
     def ask(self, found: LockStats) -> dict[str, Any]:
-        """Return the warning that the job may then exist twice, or the batch run beside another."""
+        """Return the confirmation texts, which warn that the work may be done twice."""
         job = {"id": found.message}
         title = gettext("Discard the lock of job %(id)s?")
         if found.of_batch:
@@ -206,7 +206,7 @@ class DiscardLock(KeyDecision):
         }
 
     def carry_out(self, found: LockStats, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Free the key; once that is committed, who waits for it is let in."""
+        """Release the key, and promote the jobs that wait for it after the commit."""
         job = {"id": found.message}
         log_text = gettext("The lock that job %(id)s held was discarded.")
         done = gettext("The lock of job %(id)s was discarded.")
@@ -246,13 +246,13 @@ def _limited(query: QueryDict) -> KeyStats | None:
 
 
 def _runs(text: str) -> frozenset[tuple[int, int]]:
-    """Return the (message, delivery) of "message:delivery,..."; what is no such thing is left out."""
+    """Parse "id:delivery,..." into (job id, delivery number) pairs, and skip invalid items."""
     pairs = (part.partition(":") for part in text.split(","))
     return frozenset((int(id), int(delivery)) for id, _, delivery in pairs if parsed_id(id) and parsed_id(delivery))
 
 
 def _time(text: str) -> str | None:
-    """Return a time as PostgreSQL can read it, None for anything else."""
+    """Normalize a timestamp string for PostgreSQL, or return None if it is invalid."""
     found = parsed_moment(text)
     return None if found is None else found.isoformat()
 

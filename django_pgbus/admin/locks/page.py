@@ -1,4 +1,4 @@
-"""The locks: which keys are held by whom, who waits for them, and what may be decided about one key."""
+"""The locks page: uniqueness and concurrency keys, with their holders, waiting jobs and action buttons."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
 
-MOST_OF_A_KEY: Final = 120  # in a table; its confirmations show it whole
+MOST_OF_A_KEY: Final = 120  # The length of a key in the tables. Confirmation pages show the whole key.
 VIEW_LIMITED: Final = "pgbus.view_semaphore"
 VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
 PLACES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
@@ -49,17 +49,17 @@ PLACES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
 
 
 class LocksAdmin(KeyDecidingAdmin):
-    """One page with the keys of both kinds; each kind is seen by whoever may see it."""
+    """A single page for uniqueness keys and concurrency keys. Each section requires its own view permission."""
 
     key_decisions = KEY_DECISIONS
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return whether this person may see one of the two kinds."""
+        """Return whether the user may view at least one of the two sections."""
         return self.has_all(request, VIEW_LIMITED) or self.has_all(request, VIEW_UNIQUE)
 
     @within_bounds
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Return the page of all locks, or of the keys that are looked for."""
+        """Render the locks page, restricted to the searched key if there is one."""
         if not self.has_view_permission(request):
             raise PermissionDenied
         search = request.GET.get("q", "")
@@ -186,7 +186,7 @@ def _label(strategy: str) -> str:
 
 
 def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
-    """Yield how the holders are, in words, and the kind that colours them."""
+    """Yield a label and a colour `kind` for each state of the key's slot holders: running, waiting or unresponsive."""
     number = {"number": formatting.number(key.beating), "time": formatting.clock(key.beating_until)}
     if key.beating == 1:
         yield {"kind": "running", "text": gettext("running, leased until %(time)s") % number}
@@ -207,7 +207,7 @@ def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
 
 
 def _locked(key: KeyStats) -> str:
-    """Return whose open transaction keeps everybody from being let in, or nothing."""
+    """Return a notice about the database session whose open transaction locks the key, or "" if there is none."""
     if (backend := key.backend) is None:
         return ""
     named = {

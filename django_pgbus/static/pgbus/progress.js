@@ -1,10 +1,11 @@
 'use strict';
 /*
- * Goes on with a decision that is carried out in parts: submits the form of the next part, until Stop is pressed. Without this
- * script a person presses Continue. Stop holds too while a part is under way: the page that comes after it does not go on.
+ * Continue an admin action that runs over several requests by submitting the progress form until the user presses Stop.
+ * Without JavaScript, the user presses Continue instead. Stop is saved in sessionStorage, so that it also takes effect
+ * on the next page if a request is already in flight.
  */
 {
-    const PAUSE = 800; // milliseconds to press Stop in, and for the database to do something else
+    const PAUSE = 800; // Milliseconds. Gives the user time to press Stop, and spreads the database load.
     const STOPPED = 'pgbus-stopped';
 
     const start = function() {
@@ -26,7 +27,7 @@
             form.submit();
         }, PAUSE);
         stop.hidden = false;
-        stop.focus(); // whoever has no mouse is there in time
+        stop.focus(); // Lets keyboard users reach Stop in time.
         next.hidden = true;
         stop.addEventListener('click', halt);
         next.addEventListener('click', function() {

@@ -1,9 +1,9 @@
 /*
- * Keeps a page of pgbus up to date: every five seconds it fetches the page it stands on and takes over the contents of
- * the regions that are marked with `data-pgbus-region`. Focus, scrolling and opened details stay as they are.
+ * Refresh a pgbus admin page: fetch the current URL every five seconds and replace the contents of the elements marked
+ * with `data-pgbus-region`. Focus, scroll positions and open <details> elements are preserved.
  *
- * It rests while the tab is hidden, while text of a region is selected, and while somebody has paused it, which is kept for
- * this tab. For whoever asks for reduced motion it starts paused.
+ * Refreshing stops while the tab is hidden or the user has paused it; the pause is remembered per tab. A region with
+ * selected text is not replaced. If the user prefers reduced motion, refreshing starts paused.
  */
 (() => {
   "use strict";
@@ -27,7 +27,7 @@
     try {
       kept = sessionStorage.getItem(KEY);
     } catch {
-      // No storage is given to us: then it is not kept.
+      // sessionStorage is unavailable, so the pause is not remembered.
     }
     return kept === null ? matchMedia("(prefers-reduced-motion: reduce)").matches : kept === "paused";
   }
@@ -36,12 +36,12 @@
     try {
       sessionStorage.setItem(KEY, paused ? "paused" : "running");
     } catch {
-      // See above.
+      // sessionStorage is unavailable, so the pause is not remembered.
     }
   }
 
   function say(text) {
-    if (said.textContent !== text) said.textContent = text; // Told once, not every five seconds.
+    if (said.textContent !== text) said.textContent = text; // Screen readers announce every change.
   }
 
   function show() {
@@ -108,7 +108,7 @@
     if (scrollX !== left || scrollY !== top) scrollTo({ left, top, behavior: "instant" });
   }
 
-  /* What a region would be if nobody had opened anything in it. */
+  /* Return a copy of the region with its <details> elements closed, for comparison with the fetched version. */
   function without(region) {
     const plain = region.cloneNode(true);
     for (const one of plain.querySelectorAll("details[id]")) one.open = false;
@@ -135,7 +135,7 @@
     if (focus) found(region, focus)?.focus({ preventScroll: true });
   }
 
-  /* Where the focus is: by the address it leads to, or else the how manieth it is. */
+  /* Identify the focused element by its href and by its index among the focusable elements. */
   function place(region, element) {
     return { href: element.getAttribute("href"), nth: [...region.querySelectorAll(FOCUSABLE)].indexOf(element) };
   }
