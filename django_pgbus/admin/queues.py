@@ -34,7 +34,7 @@ DOT_SEGMENTS: Final = {".": "*.", "..": "*.."}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Switch:
+class QueueAction:
     """The name and texts of the pause action or the resume action."""
 
     name: str
@@ -46,7 +46,7 @@ class Switch:
     log: Text
 
 
-PAUSE: Final = Switch(
+PAUSE: Final = QueueAction(
     name="pause",
     label=_("Pause"),
     question=_("Pause queue %(queue)s?"),
@@ -58,7 +58,7 @@ PAUSE: Final = Switch(
     done=_("Queue %(queue)s is paused."),
     log=_("Paused."),
 )
-RESUME: Final = Switch(
+RESUME: Final = QueueAction(
     name="resume",
     label=_("Resume"),
     question=_("Resume queue %(queue)s?"),
@@ -117,11 +117,11 @@ class QueueAdmin(PgbusAdmin):
 
     def pause_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Show the confirmation page, or pause the queue once confirmed."""
-        return self._switch(request, PAUSE, _from_segment(object_id))
+        return self._handle_action(request, PAUSE, _from_segment(object_id))
 
     def resume_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Show the confirmation page, or resume the queue once confirmed."""
-        return self._switch(request, RESUME, _from_segment(object_id))
+        return self._handle_action(request, RESUME, _from_segment(object_id))
 
     # --- the page -----------------------------------------------------------------------------------------
 
@@ -140,8 +140,8 @@ class QueueAdmin(PgbusAdmin):
                 self._cell(request, queue.dead, DeadLetter, queue=queue.name),
                 {"text": formatting.number(serving), "url": ""},
             ],
-            "switch": _switch_for(queue).label,
-            "switch_url": self.url(_switch_for(queue).name, _to_segment(queue.name)) if may_pause else "",
+            "switch": _action_for(queue).label,
+            "switch_url": self.url(_action_for(queue).name, _to_segment(queue.name)) if may_pause else "",
             "history_url": self.url("history", _to_segment(queue.name)) if queue.paused else "",
         }
 
@@ -150,7 +150,7 @@ class QueueAdmin(PgbusAdmin):
 
     # --- pause and resume ---------------------------------------------------------------------------------
 
-    def _switch(self, request: HttpRequest, switch: Switch, name: str) -> HttpResponse:
+    def _handle_action(self, request: HttpRequest, action: QueueAction, name: str) -> HttpResponse:
         if not self.has_pause_permission(request):
             raise PermissionDenied
         queue = next((queue for queue in stats.queues() if queue.name == name), None)
@@ -160,43 +160,43 @@ class QueueAdmin(PgbusAdmin):
             return HttpResponseRedirect(self.url("changelist"))
         match request.method:
             case "POST" if request.POST.get("post") == "yes":
-                self._turn(request, switch, name)
+                self._apply(request, action, name)
                 return HttpResponseRedirect(self.url("changelist"))
             case "GET" | "HEAD" | "POST":
-                return self._ask(request, switch, queue)
+                return self._confirmation_page(request, action, queue)
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
-    def _ask(self, request: HttpRequest, switch: Switch, queue: QueueStats) -> HttpResponse:
+    def _confirmation_page(self, request: HttpRequest, action: QueueAction, queue: QueueStats) -> HttpResponse:
         name = {"queue": formatting.showable(queue.name)}
-        stands = gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
+        counts = gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
             "ready": formatting.count(queue.ready),
             "running": formatting.count(queue.running),
             "delayed": formatting.count(queue.delayed),
         }
         context = {
-            "title": switch.question % name,
-            "crumb": switch.label,
-            "warning": switch.warning,
-            "stands": stands,
-            "button": switch.button,
+            "title": action.question % name,
+            "crumb": action.label,
+            "warning": action.warning,
+            "stands": counts,
+            "button": action.button,
             "back": self.url("changelist"),
         }
         return self.page(request, "confirm.html", context)
 
-    def _turn(self, request: HttpRequest, switch: Switch, name: str) -> None:
+    def _apply(self, request: HttpRequest, action: QueueAction, name: str) -> None:
         user: Any = request.user
         by = user.get_username()
         try:
             with transaction.atomic(using=database()):
-                if switch is PAUSE:
+                if action is PAUSE:
                     lifecycle.pause_queue(name, by)
                 else:
                     lifecycle.resume_queue(name, by)
-                LogEntry.objects.log_actions(user.pk, [QueueState(queue=name)], CHANGE, str(switch.log))
+                LogEntry.objects.log_actions(user.pk, [QueueState(queue=name)], CHANGE, str(action.log))
         except InvalidQueue as error:  # An invalid name was inserted into the table manually.
             self.message_user(request, str(error), messages.ERROR)
             return
-        self.message_user(request, switch.done % {"queue": formatting.showable(name)}, messages.SUCCESS)
+        self.message_user(request, action.done % {"queue": formatting.showable(name)}, messages.SUCCESS)
 
 
 def _to_segment(name: str) -> str:
@@ -211,7 +211,7 @@ def _without_star(name: str) -> str:
     return name[1:] if name in DOT_SEGMENTS.values() else name
 
 
-def _switch_for(queue: QueueStats) -> Switch:
+def _action_for(queue: QueueStats) -> QueueAction:
     return RESUME if queue.paused else PAUSE
 
 

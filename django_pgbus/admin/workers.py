@@ -22,7 +22,7 @@ WORDS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
     Health.SILENT: ("lost", _("unresponsive"), _("since %(time)s; other workers will rerun its jobs")),
 }
-NOWHERE: Final[Text] = _("since %(time)s; its jobs will be rerun once a worker is available")
+NO_OTHER_WORKER_DETAIL: Final[Text] = _("since %(time)s; its jobs will be rerun once a worker is available")
 
 
 class WorkerAdmin(PgbusAdmin):
@@ -50,7 +50,7 @@ class WorkerAdmin(PgbusAdmin):
 def _row(worker: WorkerStats, *, elsewhere: bool) -> dict[str, Any]:
     kind, state, detail = WORDS[worker.health]
     if worker.health is Health.SILENT and not elsewhere:
-        detail = NOWHERE
+        detail = NO_OTHER_WORKER_DETAIL
     return {
         "name": formatting.showable(worker.name),
         "process": gettext("process %(pid)s on %(host)s")

@@ -173,7 +173,7 @@ def test_part_of_a_task_finds_it_in_every_state(places: Places, admin_client: Cl
 
 
 def test_a_search_says_how_far_it_has_looked(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(all_jobs, "REACH", 3)
+    monkeypatch.setattr(all_jobs, "MAX_SCANNED_ROWS", 3)
     ids = [rows.a_message().pk for _ in range(3)]
     assert notes(admin_client, q="import") == []
     ids.append(rows.a_message().pk)
@@ -240,7 +240,7 @@ def test_a_part_that_takes_too_long_says_so_and_the_rest_is_shown(
                 cursor.execute("SELECT pg_sleep(10)")
         return newest(some, *args)
 
-    monkeypatch.setattr(limits, "PATIENCE", 50)
+    monkeypatch.setattr(limits, "STATEMENT_TIMEOUT_MS", 50)
     monkeypatch.setattr(stats, "newest", slow)
     shown = found(admin_client)
     assert places.dead.pk not in shown
@@ -255,7 +255,7 @@ def test_numbers_that_take_too_long_are_left_out(
         with connection.cursor() as cursor:
             cursor.execute("SELECT pg_sleep(10)")
 
-    monkeypatch.setattr(job_tabs, "QUICK", 50)
+    monkeypatch.setattr(job_tabs, "QUICK_TIMEOUT_MS", 50)
     monkeypatch.setattr(stats, "counts", slow)
     assert {tab["number"] for tab in page(admin_client).context["tabs"]} == {""}
 
@@ -274,7 +274,8 @@ def test_a_mixed_selection_is_asked_about_with_the_number_it_fits(places: Places
 
 def test_each_decision_acts_on_those_it_fits_and_says_how_many_it_did_not(places: Places, admin_client: Client) -> None:
     chosen = [places.ready, places.running, places.delayed, places.parked, places.dead]
-    unfit = "%d of the selected jobs are left unchanged: this action does not apply to their state, or you do not have permission."
+    unfit = "%d of the selected jobs are left unchanged: "
+    unfit += "this action does not apply to their state, or you do not have permission."
     assert told(decide(admin_client, "run_now", *chosen)) == ["1 job is now ready to run.", unfit % 4]
     assert told(decide(admin_client, "hand_back", *chosen)) == [
         "1 job was taken from its worker and requeued.",

@@ -183,8 +183,8 @@ def slow(*args: Any, **kwargs: Any) -> Any:
 
 
 def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "PATIENCE", 50)
-    monkeypatch.setattr(sections, "PATIENCE", 1_000)
+    monkeypatch.setattr(limits, "STATEMENT_TIMEOUT_MS", 50)
+    monkeypatch.setattr(sections, "STATEMENT_TIMEOUT_MS", 1_000)
     monkeypatch.setattr("django_pgbus.queues.stats.names", slow)
     monkeypatch.setattr("django_pgbus.queues.stats.queues", slow)
     for name, query in (("message", {"o": "-1"}), ("queuestate", {})):

@@ -14,7 +14,7 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.admin.common import actions, progress
-from django_pgbus.admin.common.lists import NEW_FRAME
+from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
@@ -181,7 +181,7 @@ def test_more_than_a_request_carries_out_goes_on_in_parts(places: Places, admin_
     for number in range(70):
         rows.a_dead_letter(died_at=rows.now(), payload=rows.payload(number))
     path = reverse("admin:pgbus_deadletter_changelist")
-    if not NEW_FRAME:
+    if not NEW_ADMIN_MARKUP:
         # What the planner believes, if another test let it count many.
         assert re.search(r"Select all dead letters \((30\+|about [\d,]+)\)", admin_client.get(path).content.decode())
     response = select(admin_client, "deadletter", "redrive", select_across=1, index=0)
@@ -257,8 +257,8 @@ def test_a_form_that_was_tampered_with_is_no_error(
 def test_more_than_a_million_are_said_to_be_about_so_many(
     places: Places, admin_client: Client, small: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(progress, "MOST_COUNTED", 50)
-    monkeypatch.setattr(progress, "estimated", lambda model: 1_230_000)
+    monkeypatch.setattr(progress, "MAX_COUNTED_ROWS", 50)
+    monkeypatch.setattr(progress, "estimated_row_count", lambda model: 1_230_000)
     for number in range(60):
         rows.a_dead_letter(died_at=rows.now(), payload=rows.payload(number))
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
@@ -273,7 +273,7 @@ def test_more_than_a_million_are_said_to_be_about_so_many(
     ("ids", "told"), [([], []), ([1], ["1"]), ([1, 2, 3], ["1-3"]), ([1, 3, 4, 9], ["1", "3-4", "9"])]
 )
 def test_ids_are_named_in_runs(ids: list[int], told: list[str]) -> None:
-    assert list(progress._runs(ids)) == told
+    assert list(progress._id_ranges(ids)) == told
 
 
 # --- run now and hand back ----------------------------------------------------------------------------
@@ -318,7 +318,7 @@ def test_a_run_that_began_after_the_person_looked_is_not_handed_back(places: Pla
     Message.objects.filter(pk=places.running.pk).update(claimed_at=rows.now() + timedelta(seconds=1), delivery=2)
     response = admin_client.post(path, data, follow=True)
     assert Message.objects.get(pk=places.running.pk).leased_until is not None
-    assert "claimed anew" in told(response)[0]
+    assert "claimed again" in told(response)[0]
     assert logged() == []
 
 

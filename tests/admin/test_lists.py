@@ -210,8 +210,8 @@ def test_a_dead_letter_says_what_killed_it(admin_client: Client) -> None:
 def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.common.base.REACH", 3)
-    monkeypatch.setattr("django_pgbus.admin.common.lists.REACH", 3)
+    monkeypatch.setattr("django_pgbus.admin.common.base.MAX_SCANNED_ROWS", 3)
+    monkeypatch.setattr("django_pgbus.admin.common.lists.MAX_SCANNED_ROWS", 3)
     jobs = [
         rows.an_archived(outcome="discarded", finished_at=rows.now() - timedelta(minutes=ago)).pk for ago in range(6)
     ]

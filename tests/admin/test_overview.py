@@ -401,7 +401,7 @@ def test_a_part_that_fails_leaves_the_others_alone(
 def test_a_part_that_takes_too_long_says_so(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sections, "PATIENCE", 1_000)
+    monkeypatch.setattr(sections, "STATEMENT_TIMEOUT_MS", 1_000)
     monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=slow))
     response = shown(admin_client)
     assert response.context["unread"] == ["parked jobs (took too long)"]
@@ -411,7 +411,7 @@ def test_a_part_that_takes_too_long_says_so(
 def test_without_the_database_the_list_is_of_use_still(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sections, "bounded", lambda patience: away())
+    monkeypatch.setattr(sections, "bounded", lambda timeout_ms: away())
     response = shown(admin_client)
     assert len(response.context["unread"]) == len(overview_page.PARTS)
     assert {card["number"] for card in response.context["cards"]} == {formatting.NOTHING}

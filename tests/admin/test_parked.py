@@ -89,8 +89,8 @@ def test_its_page_shows_what_constrains_it(admin_client: Client) -> None:
     job = rows.a_parked(constraints=bound)
     text = page(admin_client, job)
     assert (
-        '<code class="pgbus-key">order-17</code> <span class="pgbus-quiet">at most one job with this key, from enqueueing until it has run</span>'
-        in text
+        '<code class="pgbus-key">order-17</code> <span class="pgbus-quiet">'
+        "at most one job with this key, from enqueueing until it has run</span>" in text
     )
     assert "at most 3 at once; a running job is presumed dead after 15 min 0 s without a heartbeat" in text
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "printer"}) in text

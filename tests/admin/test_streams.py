@@ -821,7 +821,7 @@ def slow(*args: Any, **kwargs: Any) -> Any:
 
 def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=2)
-    monkeypatch.setattr("django_pgbus.admin.common.limits.PATIENCE", 50)
+    monkeypatch.setattr("django_pgbus.admin.common.limits.STATEMENT_TIMEOUT_MS", 50)
     monkeypatch.setattr("django_pgbus.streams.stats.partitions", slow)
     monkeypatch.setattr("django_pgbus.streams.stats.overview", slow)
     for path in (address(stream), reverse("admin:pgbus_streamlog_changelist")):

@@ -28,7 +28,7 @@ from django.utils.translation import gettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
 from django_pgbus.admin.common.params import parsed_moment
-from django_pgbus.admin.common.progress import Progress, counted, log_together
+from django_pgbus.admin.common.progress import ActionProgress, count_selection, log_together
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
@@ -37,11 +37,11 @@ from django_pgbus.queues.stats import LIMIT
 
 BATCH: Final = 1_000
 LISTED: Final = 20
-SEEN: Final = "seen"  # The form field that holds the time at which the confirmation page was rendered.
+SEEN_AT_FIELD: Final = "seen"  # The form field that holds the time at which the confirmation page was rendered.
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class ActionOutcome:
     """
     The jobs for which an admin action had the same outcome.
 
@@ -52,16 +52,16 @@ class Done:
 
     ids: frozenset[int]
     log: str
-    tell: Callable[[int], str]
+    message: Callable[[int], str]
     level: int = messages.SUCCESS
-    why: str = ""
+    variant: str = ""
 
 
-Told = dict[tuple[str, str], tuple[Done, int]]  # Maps (log, variant) to an outcome and its job count.
+OutcomeCounts = dict[tuple[str, str], tuple[ActionOutcome, int]]  # Maps (log, variant) to an outcome and its job count.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Decision:
+class JobAction:
     """
     An admin action on jobs.
 
@@ -73,38 +73,38 @@ class Decision:
     name: str
     permission: str
     label: Text
-    action: Text
+    menu_label: Text
     question: Callable[[int], str]
     button: Callable[[int], str]
     warning: Text
-    carry_out: Callable[[Sequence[int], datetime | None], list[Done]]
+    carry_out: Callable[[Sequence[int], datetime | None], list[ActionOutcome]]
     destroys: bool = False
-    fits: Callable[[Any], bool] = lambda row: True
+    applies_to: Callable[[Any], bool] = lambda row: True
 
     def as_action(self) -> Callable[..., Any]:
         """Return a function that can be listed in `ModelAdmin.actions`."""
 
-        def act(admin: DecidingAdmin, request: HttpRequest, queryset: QuerySet[Any]) -> HttpResponse | None:
-            return admin.decide_on_list(request, self, queryset)
+        def act(admin: JobActionAdmin, request: HttpRequest, queryset: QuerySet[Any]) -> HttpResponse | None:
+            return admin.handle_list_action(request, self, queryset)
 
         act.__name__ = self.name
-        act.short_description = self.action  # type: ignore[attr-defined]
+        act.short_description = self.menu_label  # type: ignore[attr-defined]
         act.allowed_permissions = (self.name,)  # type: ignore[attr-defined]
         return act
 
 
-class DecidingAdmin(PgbusAdmin):
+class JobActionAdmin(PgbusAdmin):
     """An admin page with actions on its jobs. Each action needs a `has_<name>_permission` method."""
 
-    decisions: tuple[Decision, ...] = ()
-    seen_by = "enqueued_at"  # Actions skip rows in which this timestamp is later than the confirmation page.
+    job_actions: tuple[JobAction, ...] = ()
+    arrival_field = "enqueued_at"  # Actions skip rows in which this timestamp is later than the confirmation page.
 
-    def may(self, request: HttpRequest, decision: Decision) -> bool:
+    def may(self, request: HttpRequest, action: JobAction) -> bool:
         """Return whether the user has both the view permission and the action's permission."""
         user: Any = request.user
-        return self.has_view_permission(request) and user.has_perm(decision.permission)
+        return self.has_view_permission(request) and user.has_perm(action.permission)
 
-    def whereabouts(self, request: HttpRequest, pk: Any) -> str:
+    def current_url(self, request: HttpRequest, pk: Any) -> str:
         """Return the URL of the page that currently shows the row, or "" if the user cannot view one."""
         return ""
 
@@ -112,80 +112,82 @@ class DecidingAdmin(PgbusAdmin):
         """Add a confirmation URL for each action to Django's URLs."""
         return [
             path(
-                f"<path:object_id>/{decision.name}/",
-                self.admin_site.admin_view(self._view(decision)),
-                name=f"pgbus_{self.opts.model_name}_{decision.name}",
+                f"<path:object_id>/{action.name}/",
+                self.admin_site.admin_view(self._view(action)),
+                name=f"pgbus_{self.opts.model_name}_{action.name}",
             )
-            for decision in self.decisions
+            for action in self.job_actions
         ] + super().get_urls()
 
     def buttons(self, request: HttpRequest, pk: Any, row: Any) -> list[dict[str, Any]]:
         """Return a button for each action that applies to the row and that the user may run."""
         return [
             {
-                "label": decision.label,
-                "url": self.url(decision.name, quote(pk)),
-                "destroys": decision.destroys,
+                "label": action.label,
+                "url": self.url(action.name, quote(pk)),
+                "destroys": action.destroys,
             }
-            for decision in self.decisions
-            if self.may(request, decision) and decision.fits(row)
+            for action in self.job_actions
+            if self.may(request, action) and action.applies_to(row)
         ]
 
     # --- change list --------------------------------------------------------------------------------------
 
-    def decide_on_list(self, request: HttpRequest, decision: Decision, queryset: QuerySet[Any]) -> HttpResponse | None:
+    def handle_list_action(
+        self, request: HttpRequest, action: JobAction, queryset: QuerySet[Any]
+    ) -> HttpResponse | None:
         """Show the confirmation page or, once confirmed, run the action on the rows that existed at that time."""
-        if not self.may(request, decision):
+        if not self.may(request, action):
             raise PermissionDenied
         across = request.POST.get("select_across") == "1"
         if request.POST.get("post") == "yes":
-            seen = parsed_moment(request.POST.get(SEEN, ""))
+            seen = parsed_moment(request.POST.get(SEEN_AT_FIELD, ""))
             if seen is not None:
-                queryset = queryset.filter(**{f"{self.seen_by}__lte": seen})
-            if across and (progress := Progress.of(request.POST)):
-                return self._next_part(request, decision, queryset, progress, seen)
+                queryset = queryset.filter(**{f"{self.arrival_field}__lte": seen})
+            if across and (progress := ActionProgress.of(request.POST)):
+                return self._run_next_part(request, action, queryset, progress, seen)
             ids = list(queryset.values_list("pk", flat=True)[:LIMIT])
-            self.tell(request, self.carry_out(request, decision, ids, seen))
+            self.show_messages(request, self.carry_out(request, action, ids, seen))
             return None
         found = list(queryset[: LISTED + 1])
         number, about = len(found), False
         if len(found) > LISTED:
-            number, about = counted(self.get_paginator(request, queryset, LISTED))
+            number, about = count_selection(self.get_paginator(request, queryset, LISTED))
         chosen = [(ACTION_CHECKBOX_NAME, pk) for pk in ([0] if across else queryset.values_list("pk", flat=True))]
-        parts = Progress(total=number, about=about).hidden() if across and number > LIMIT else []
-        return self._ask(
+        parts = ActionProgress(total=number, about=about).hidden() if across and number > LIMIT else []
+        return self._confirmation_page(
             request,
-            decision,
+            action,
             found[:LISTED],
             number,
             about=about,
-            hidden=[*chosen, ("action", decision.name), ("select_across", int(across)), *parts],
+            hidden=[*chosen, ("action", action.name), ("select_across", int(across)), *parts],
             back=request.get_full_path(),
         )
 
-    def _next_part(
+    def _run_next_part(
         self,
         request: HttpRequest,
-        decision: Decision,
+        action: JobAction,
         queryset: QuerySet[Any],
-        progress: Progress,
+        progress: ActionProgress,
         seen: datetime | None,
     ) -> HttpResponse:
         """Run the action on the next `LIMIT` rows in id order, and render the progress page."""
         rest = queryset.filter(pk__gt=progress.after).order_by("pk")
         ids = list(rest.values_list("pk", flat=True)[:LIMIT])
-        done = changed(self.carry_out(request, decision, ids, seen, together=True))
-        progress = progress.and_then(ids, done, over=len(ids) < LIMIT)
+        done = count_changed(self.carry_out(request, action, ids, seen, together=True))
+        progress = progress.advance(ids, done, over=len(ids) < LIMIT)
         context = {
-            "title": decision.label,
-            "crumb": decision.label,
+            "title": action.label,
+            "crumb": action.label,
             "progress": progress,
             "seen": seen.isoformat() if seen else "",
             "hidden": [
                 (ACTION_CHECKBOX_NAME, 0),
-                ("action", decision.name),
+                ("action", action.name),
                 ("select_across", 1),
-                *([(SEEN, seen.isoformat())] if seen else []),
+                *([(SEEN_AT_FIELD, seen.isoformat())] if seen else []),
                 *progress.hidden(),
             ],
             "back": request.get_full_path(),
@@ -194,15 +196,15 @@ class DecidingAdmin(PgbusAdmin):
 
     # --- detail page --------------------------------------------------------------------------------------
 
-    def _view(self, decision: Decision) -> Callable[..., HttpResponse]:
+    def _view(self, action: JobAction) -> Callable[..., HttpResponse]:
         def view(request: HttpRequest, object_id: str) -> HttpResponse:
-            return self._decide_on_one(request, decision, object_id)
+            return self._handle_object_action(request, action, object_id)
 
         return view
 
     @within_bounds
-    def _decide_on_one(self, request: HttpRequest, decision: Decision, object_id: str) -> HttpResponse:
-        if not self.may(request, decision):
+    def _handle_object_action(self, request: HttpRequest, action: JobAction, object_id: str) -> HttpResponse:
+        if not self.may(request, action):
             raise PermissionDenied
         obj = self.get_object(request, unquote(object_id))
         if obj is None:
@@ -210,20 +212,20 @@ class DecidingAdmin(PgbusAdmin):
             return missing
         match request.method:
             case "POST" if request.POST.get("post") == "yes":
-                seen = parsed_moment(request.POST.get(SEEN, ""))
-                self.tell(request, self.carry_out(request, decision, [obj.pk], seen))
-                return HttpResponseRedirect(self.whereabouts(request, obj.pk) or self.url("changelist"))
+                seen = parsed_moment(request.POST.get(SEEN_AT_FIELD, ""))
+                self.show_messages(request, self.carry_out(request, action, [obj.pk], seen))
+                return HttpResponseRedirect(self.current_url(request, obj.pk) or self.url("changelist"))
             case "GET" | "HEAD" | "POST":
                 back = self.url("change", quote(obj.pk))
-                return self._ask(request, decision, [obj], 1, hidden=[], back=back)
+                return self._confirmation_page(request, action, [obj], 1, hidden=[], back=back)
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
     # --- shared by both pages -----------------------------------------------------------------------------
 
-    def _ask(
+    def _confirmation_page(
         self,
         request: HttpRequest,
-        decision: Decision,
+        action: JobAction,
         rows: Sequence[Any],
         number: int,
         *,
@@ -233,16 +235,16 @@ class DecidingAdmin(PgbusAdmin):
     ) -> HttpResponse:
         self.furnish(rows)
         context = {
-            "title": decision.question(number),
-            "crumb": decision.label,
-            "warning": decision.warning,
-            "button": decision.button(number),
-            "destroys": decision.destroys,
+            "title": action.question(number),
+            "crumb": action.label,
+            "warning": action.warning,
+            "button": action.button(number),
+            "destroys": action.destroys,
             "rows": rows,
             "not_listed": formatting.number(number - len(rows)) if number > len(rows) else "",
             "part": formatting.number(LIMIT) if number > LIMIT else "",
             "about": about,
-            "hidden": [*hidden, (SEEN, stats.pauses().now.isoformat())],
+            "hidden": [*hidden, (SEEN_AT_FIELD, stats.pauses().now.isoformat())],
             "back": back,
         }
         return self.page(request, "confirm.html", context)
@@ -250,40 +252,40 @@ class DecidingAdmin(PgbusAdmin):
     def carry_out(
         self,
         request: HttpRequest,
-        decision: Decision,
+        action: JobAction,
         ids: Sequence[int],
         seen: datetime | None,
         *,
         together: bool = False,
-    ) -> Told:
+    ) -> OutcomeCounts:
         """
         Run the action in transactions of `BATCH` jobs, and return the job count for each outcome.
 
         The admin log gets one entry per job. With `together`, it gets one entry per transaction that lists all ids.
         """
-        told: Told = {}
+        counts: OutcomeCounts = {}
         for batch in _batches(ids):
-            for done in retrying(lambda: self._transaction(request, decision, batch, seen, together=together)):  # noqa: B023
-                as_one = (done.log, done.why)
-                told[as_one] = (done, told.get(as_one, (done, 0))[1] + len(done.ids))
-        return told
+            for done in retrying(lambda: self._transaction(request, action, batch, seen, together=together)):  # noqa: B023
+                outcome_key = (done.log, done.variant)
+                counts[outcome_key] = (done, counts.get(outcome_key, (done, 0))[1] + len(done.ids))
+        return counts
 
-    def tell(self, request: HttpRequest, told: Told) -> None:
+    def show_messages(self, request: HttpRequest, counts: OutcomeCounts) -> None:
         """Show the user one message per outcome, with its job count."""
-        for done, number in told.values():
+        for done, number in counts.values():
             if number:
-                self.message_user(request, done.tell(number), done.level)
-        if not any(number for _, number in told.values()):
+                self.message_user(request, done.message(number), done.level)
+        if not any(number for _, number in counts.values()):
             self.message_user(
                 request, gettext("Nothing was changed. The selected jobs are no longer in this list."), messages.WARNING
             )
 
     def _transaction(
-        self, request: HttpRequest, decision: Decision, ids: Sequence[int], seen: datetime | None, *, together: bool
-    ) -> list[Done]:
+        self, request: HttpRequest, action: JobAction, ids: Sequence[int], seen: datetime | None, *, together: bool
+    ) -> list[ActionOutcome]:
         with transaction.atomic(using=database()):
             rows = {row.pk: row for row in self.get_queryset(request).filter(pk__in=ids).only("pk", "task")}
-            outcomes = decision.carry_out(ids, seen)
+            outcomes = action.carry_out(ids, seen)
             for done in outcomes:
                 logged = [rows[pk] for pk in sorted(done.ids) if pk in rows] if done.log else []
                 if logged and together:
@@ -293,9 +295,9 @@ class DecidingAdmin(PgbusAdmin):
             return outcomes
 
 
-def changed(told: Told) -> int:
+def count_changed(counts: OutcomeCounts) -> int:
     """Return the number of jobs that the action changed. Only changed jobs have a log text."""
-    return sum(number for done, number in told.values() if done.log)
+    return sum(number for done, number in counts.values() if done.log)
 
 
 def _batches(ids: Sequence[int]) -> Iterator[Sequence[int]]:

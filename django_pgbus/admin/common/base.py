@@ -22,8 +22,8 @@ from django.template.response import TemplateResponse
 from django.urls import NoReverseMatch, reverse
 from django.utils.translation import gettext as _
 
-from django_pgbus.admin.common.limits import REACH, BoundedPaginator, TookTooLongError, bounded
-from django_pgbus.admin.common.lists import NEW_FRAME, BoundedChangeList
+from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, BoundedPaginator, PageTimeoutError, bounded
+from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.conf import database
 from django_pgbus.postgres.keys import why_unusable
 
@@ -41,16 +41,16 @@ def within_bounds(view: View[Self, P]) -> View[Self, P]:
     """Run a view with a statement timeout, and return a 503 page if it is exceeded. POST requests are exempt."""
 
     @wraps(view)
-    def answered(self: Self, request: HttpRequest, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+    def wrapper(self: Self, request: HttpRequest, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
         if request.method == "POST":
             return view(self, request, *args, **kwargs)
         try:
             with bounded():
                 return view(self, request, *args, **kwargs)
-        except TookTooLongError:
+        except PageTimeoutError:
             return self.page(request, "too_long.html", {"title": _("This page took too long to load")}, status=503)
 
-    return cast("View[Self, P]", answered)
+    return cast("View[Self, P]", wrapper)
 
 
 class PgbusAdmin(ModelAdmin):
@@ -105,10 +105,10 @@ class PgbusAdmin(ModelAdmin):
         """Return whether searching for `term` requires an unindexed text scan."""
         return False
 
-    def within_reach(self, queryset: QuerySet[Any]) -> tuple[QuerySet[Any], bool]:
-        """Restrict the queryset to the table's newest `REACH` rows, and return whether older rows exist."""
+    def restrict_to_newest(self, queryset: QuerySet[Any]) -> tuple[QuerySet[Any], bool]:
+        """Restrict the queryset to the table's newest `MAX_SCANNED_ROWS` rows, and return whether older rows exist."""
         newest: QuerySet[Any] = self.model._default_manager.using(database()).order_by(f"-{self.reach}")
-        oldest = newest.values_list(self.reach, flat=True)[REACH : REACH + 1].first()
+        oldest = newest.values_list(self.reach, flat=True)[MAX_SCANNED_ROWS : MAX_SCANNED_ROWS + 1].first()
         if oldest is None:
             return queryset, False
         return queryset.filter(**{f"{self.reach}__gte": oldest}), True
@@ -154,7 +154,7 @@ class PgbusAdmin(ModelAdmin):
             **self.admin_site.each_context(request),
             "opts": self.opts,
             "media": self.media,
-            "pgbus_new_frame": NEW_FRAME,
+            "pgbus_new_frame": NEW_ADMIN_MARKUP,
         }
         return TemplateResponse(request, f"admin/pgbus/{template}", {**frame, **context}, status=status)
 

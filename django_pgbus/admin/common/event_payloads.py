@@ -13,7 +13,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.payloads import MOST_CHARACTERS, Attempt, attempts_without, pretty
+from django_pgbus.admin.common.payloads import MOST_CHARACTERS, FailedAttempt, pretty, scrubbed_attempts
 from django_pgbus.conf import get_settings
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import running
@@ -24,9 +24,9 @@ from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.redaction.payload_keys import masked, secrets_in
 
 # Headers that pgbus sets to link related events. They hold no payload data, so they can be shown.
-TRACES: Final = frozenset({CORRELATION, CAUSE})
+TRACE_HEADERS: Final = frozenset({CORRELATION, CAUSE})
 
-SKIPPED: Final[dict[str, Text]] = {
+SKIP_REASONS: Final[dict[str, Text]] = {
     "completed": _("Another delivery of this event had already been handled."),
     "cached": _("Another delivery of this event had already been handled, according to the worker's cache."),
     "owned": _("Another copy of this event was being handled."),
@@ -49,23 +49,23 @@ def headers(stored: str, handler: Handler | None) -> str:
         if not carried:
             return ""
         if handler is None:
-            return pretty({key: value if key in TRACES else shape(value) for key, value in carried.items()})
+            return pretty({key: value if key in TRACE_HEADERS else shape(value) for key, value in carried.items()})
         return pretty(masked(dict(carried), handler.policy.sensitive))
     except (InvalidPayload, RecursionError):  # payload() shows the raw stored string instead, if that is safe.
         return ""
 
 
-def attempts(errors: Any, stored: str, handler: Handler | None) -> list[Attempt]:
+def attempts(errors: Any, stored: str, handler: Handler | None) -> list[FailedAttempt]:
     """Return the recorded failed attempts, most recent first."""
-    return attempts_without(errors, lambda text: _scrubbed(text, stored, handler))
+    return scrubbed_attempts(errors, lambda text: _scrubbed(text, stored, handler))
 
 
 def why_skipped(note: str) -> Text:
     """Return a sentence that explains why a delivery was skipped."""
-    return SKIPPED.get(note) or formatting.showable(note)
+    return SKIP_REASONS.get(note) or formatting.showable(note)
 
 
-def nth_attempt(attempts: int, handler: Handler | None) -> str:
+def next_attempt_label(attempts: int, handler: Handler | None) -> str:
     """Return a label such as "attempt 2 of 5" for the next attempt. Without a handler, omit the maximum."""
     number = {"number": formatting.number(attempts + 1)}
     if handler is None:

@@ -9,9 +9,9 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common.lists import ChoiceFilter, GivenFilter
+from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter
 
-NEWEST_EVENTS = ("-event_id", "-id")
+EVENT_ORDERING = ("-event_id", "-id")
 
 
 class EventsFilter(ChoiceFilter):
@@ -29,7 +29,7 @@ class EventsFilter(ChoiceFilter):
         return queryset.filter(event_id__isnull=False) if value == "events" else queryset.none()
 
 
-class EventFilter(GivenFilter):
+class EventFilter(LinkedValueFilter):
     """Show only the copies of one event. The events page links to this filter."""
 
     title = _("event")
@@ -38,7 +38,7 @@ class EventFilter(GivenFilter):
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the copies of the event."""
         id = parsed_event(value)
-        return queryset.none() if id is None else of_event(queryset, id)
+        return queryset.none() if id is None else filter_by_event(queryset, id)
 
 
 def parsed_event(text: str) -> UUID | None:
@@ -49,7 +49,7 @@ def parsed_event(text: str) -> UUID | None:
         return None
 
 
-def of_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
+def filter_by_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
     """
     Return the copies of one event.
 
@@ -59,6 +59,6 @@ def of_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
     return queryset.filter(event_id__range=(id, id))
 
 
-def by_event(request: HttpRequest) -> bool:
+def selects_event_copies(request: HttpRequest) -> bool:
     """Return whether the request's filters or search term select only event copies."""
     return bool({"kind", "event"} & request.GET.keys()) or parsed_event(request.GET.get("q", "")) is not None

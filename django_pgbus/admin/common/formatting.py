@@ -13,9 +13,9 @@ from django_pgbus.queues.stats import Count
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 # Translators choose the format. SHORT_DATE_FORMAT suits German (30.11.2026) but is ambiguous in English (11/30/2026).
-DATES: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
+TABLE_DATE_FORMAT: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
 NOTHING: Final = "–"  # noqa: RUF001  (a dash, not a minus)
-LITTLE: Final = 0.0005
+MIN_SHOWN_FRACTION: Final = 0.0005
 
 
 def number(value: int) -> str:
@@ -38,17 +38,17 @@ def decimal(value: float) -> str:
 
 def percent(share: float) -> str:
     """Format a fraction between 0 and 1 as a percentage. Only exactly 0 and 1 are shown as 0% and 100%."""
-    if 0 < share < LITTLE:
-        shown = number_format(LITTLE * 100, decimal_pos=2, use_l10n=True)
+    if 0 < share < MIN_SHOWN_FRACTION:
+        shown = number_format(MIN_SHOWN_FRACTION * 100, decimal_pos=2, use_l10n=True)
         text = gettext("below %(number)s%%") % {"number": shown}
-    elif 1 - LITTLE < share < 1:
-        shown = number_format(100 - LITTLE * 100, decimal_pos=2, use_l10n=True)
+    elif 1 - MIN_SHOWN_FRACTION < share < 1:
+        shown = number_format(100 - MIN_SHOWN_FRACTION * 100, decimal_pos=2, use_l10n=True)
         text = gettext("above %(number)s%%") % {"number": shown}
     else:
         places = 0 if share in {0, 1} else 1
         shown = number_format(round(share * 100, places), decimal_pos=places, use_l10n=True)
         text = gettext("%(number)s%%") % {"number": shown}
-    return _unbroken(text)
+    return _non_breaking(text)
 
 
 def moment(at: datetime | None) -> str:
@@ -56,7 +56,7 @@ def moment(at: datetime | None) -> str:
     if at is None:
         return ""
     local = _local(at)
-    return f"{_unbroken(date_format(local, str(DATES)))} {local:%H:%M:%S}"
+    return f"{_non_breaking(date_format(local, str(TABLE_DATE_FORMAT)))} {local:%H:%M:%S}"
 
 
 def clock(at: datetime | None) -> str:
@@ -76,7 +76,7 @@ def _local(at: datetime) -> datetime:
 
 def age(seconds: float) -> str:
     """Format a duration in its two largest units, joined by non-breaking spaces."""
-    return _unbroken(_age(max(0.0, seconds)))
+    return _non_breaking(_age(max(0.0, seconds)))
 
 
 def _age(seconds: float) -> str:
@@ -94,7 +94,7 @@ def _age(seconds: float) -> str:
     return gettext("%(days)d d %(hours)d h") % {"days": whole // DAY, "hours": whole % DAY // HOUR}
 
 
-def _unbroken(text: str) -> str:
+def _non_breaking(text: str) -> str:
     return text.replace(" ", "\u00a0")
 
 

@@ -3,7 +3,7 @@ Limits that keep admin queries fast regardless of table size.
 
 Reads run with a statement timeout. Lists count at most `LIMIT` rows and show an estimate above that. Only those rows
 can be paged through; operators find others by ID, with a filter or by reversing the order. Filters that have no index
-search only the newest `REACH` rows.
+search only the newest `MAX_SCANNED_ROWS` rows.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
 else:
     AnyPaginator = Paginator
 
-REACH: Final = 100_000
-PATIENCE: Final = 5_000
+MAX_SCANNED_ROWS: Final = 100_000
+STATEMENT_TIMEOUT_MS: Final = 5_000
 
 ESTIMATE = Statement(
     sql="""
@@ -41,19 +41,22 @@ ESTIMATE = Statement(
 )
 
 
-class TookTooLongError(Exception):
+class PageTimeoutError(Exception):
     """A query for an admin page exceeded its statement timeout."""
 
 
 @contextmanager
 def bounded(timeout_ms: int | None = None) -> Iterator[None]:
-    """Run the block in a transaction with a statement timeout. Raise `TookTooLongError` if it is exceeded."""
+    """Run the block in a transaction with a statement timeout. Raise `PageTimeoutError` if it is exceeded."""
     try:
-        with transaction.atomic(using=database()), time_limited(PATIENCE if timeout_ms is None else timeout_ms):
+        with (
+            transaction.atomic(using=database()),
+            time_limited(STATEMENT_TIMEOUT_MS if timeout_ms is None else timeout_ms),
+        ):
             yield
     except OperationalError as error:
         if sqlstate(error) == CANCELED:
-            raise TookTooLongError from error
+            raise PageTimeoutError from error
         raise
 
 
@@ -89,7 +92,7 @@ class BoundedPaginator(AnyPaginator):
         return f"{formatting.number(LIMIT)}+"
 
 
-def estimated(model: Any) -> int:
+def estimated_row_count(model: Any) -> int:
     """Return PostgreSQL's estimate of the table's row count, rounded to three significant digits."""
     return _rounded(int(ESTIMATE.row(table=model._meta.db_table).number))
 

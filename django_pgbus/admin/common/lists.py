@@ -15,16 +15,16 @@ from django.utils.text import capfirst
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import REACH, BoundedPaginator
-from django_pgbus.admin.common.params import UNREADABLE
+from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, BoundedPaginator
+from django_pgbus.admin.common.params import INVALID_CHARACTERS
 from django_pgbus.queues import stats
 
-MOST_CHOICES: Final = 100
-NEWEST: Final = _("Only the newest %(number)s were searched. Search by ID to find older ones.")
-NEW_FRAME: Final = django.VERSION >= (6, 1)  # Django 6.1 styles breadcrumbs and pagination only as HTML lists.
+MAX_QUEUE_CHOICES: Final = 100
+NEWEST_ONLY_NOTICE: Final = _("Only the newest %(number)s were searched. Search by ID to find older ones.")
+NEW_ADMIN_MARKUP: Final = django.VERSION >= (6, 1)  # Django 6.1 styles breadcrumbs and pagination only as HTML lists.
 
 
-def among(ids: list[int]) -> Func:
+def id_in(ids: list[int]) -> Func:
     """Return a filter for these ids, passed as one array. Parsing 10,000 parameters is slower than reading the rows."""
     return Func(
         F("pk"),
@@ -45,7 +45,7 @@ class BoundedChangeList(ChangeList):
 
     def __init__(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
         # Reject invalid characters early: Django puts the parameters into links before it runs any query.
-        if any(UNREADABLE.search(text) for name, values in request.GET.lists() for text in (name, *values)):
+        if any(INVALID_CHARACTERS.search(text) for name, values in request.GET.lists() for text in (name, *values)):
             raise IncorrectLookupParameters("unreadable")
         super().__init__(request, *args, **kwargs)
         self.title = str(capfirst(self.opts.verbose_name_plural))
@@ -61,10 +61,10 @@ class BoundedChangeList(ChangeList):
         admin: Any = self.model_admin
         active: list[Any] = [spec for spec in self.filter_specs if spec.value() is not None]  # type: ignore[attr-defined]
         self.notes = [spec.note for spec in active if spec.note]
-        if admin.searches_text(self.query) or any(spec.looks_far for spec in active):
-            queryset, beyond = admin.within_reach(queryset)
+        if admin.searches_text(self.query) or any(spec.unindexed for spec in active):
+            queryset, beyond = admin.restrict_to_newest(queryset)
             if beyond:
-                self.notes.append(NEWEST % {"number": formatting.number(REACH)})
+                self.notes.append(NEWEST_ONLY_NOTICE % {"number": formatting.number(MAX_SCANNED_ROWS)})
         return queryset.defer(*admin.heavy)
 
     def get_results(self, request: HttpRequest) -> None:
@@ -74,7 +74,7 @@ class BoundedChangeList(ChangeList):
         assert isinstance(paginator, BoundedPaginator)
         self.shown = paginator.shown
         self.paging_ends = formatting.number(self.result_count)
-        self.new_frame = NEW_FRAME
+        self.new_frame = NEW_ADMIN_MARKUP
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
         if paginator.more or not (self.query or self.has_active_filters):
@@ -84,9 +84,9 @@ class BoundedChangeList(ChangeList):
 
 
 class ChoiceFilter(SimpleListFilter):
-    """A filter with a few choices. Set `looks_far` if no index supports it."""
+    """A filter with a few choices. Set `unindexed` if no index supports it."""
 
-    looks_far: ClassVar[bool] = False
+    unindexed: ClassVar[bool] = False
     note: ClassVar[Any] = ""  # A notice shown above the list while the filter is active.
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
@@ -99,7 +99,7 @@ class ChoiceFilter(SimpleListFilter):
         return queryset.filter(**{str(self.parameter_name): value})
 
 
-class GivenFilter(ChoiceFilter):
+class LinkedValueFilter(ChoiceFilter):
     """A filter whose value comes from a link, because there are too many values to list."""
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
@@ -116,15 +116,15 @@ class QueueFilter(ChoiceFilter):
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
         """Return the first queues in name order, plus the selected queue."""
-        known = stats.names(MOST_CHOICES)
+        known = stats.names(MAX_QUEUE_CHOICES)
         chosen = self.value()
         return [(name, name) for name in ([*known, chosen] if chosen and chosen not in known else known)]
 
 
-class FarQueueFilter(QueueFilter):
+class UnindexedQueueFilter(QueueFilter):
     """Filter by queue in a table that has no index on the queue column."""
 
-    looks_far = True
+    unindexed = True
 
 
 class RunningFilter(ChoiceFilter):
@@ -143,14 +143,14 @@ class RunningFilter(ChoiceFilter):
             case "ready":
                 return queryset.filter(leased_until__isnull=True)
             case "running":
-                return queryset.filter(among(stats.running_ids()))
+                return queryset.filter(id_in(stats.running_ids()))
         return queryset.none()
 
 
 class FieldChoiceFilter(ChoiceFilter):
     """Filter by one of a model field's choices."""
 
-    looks_far = True
+    unindexed = True
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> Iterator[tuple[str, Any]]:
         """Return the choices of the field."""
@@ -164,10 +164,10 @@ def field_filter(
     """Return a filter class for a field's choices. If given, `ids_of` finds the matching ids through an index."""
 
     class Filter(FieldChoiceFilter):
-        looks_far = ids_of is None
+        unindexed = ids_of is None
 
         def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-            return super().chosen(queryset, value) if ids_of is None else queryset.filter(among(ids_of(value)))
+            return super().chosen(queryset, value) if ids_of is None else queryset.filter(id_in(ids_of(value)))
 
     Filter.title, Filter.parameter_name, Filter.note = title, name, note
     return Filter

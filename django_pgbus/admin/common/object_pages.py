@@ -27,55 +27,55 @@ class KeyDecidingAdmin(PgbusAdmin):
         return [
             path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
             *(
-                path(f"{decision.name}/", wrap(self._view(decision)), name=f"pgbus_{name}_{decision.name}")
-                for decision in self.key_decisions
+                path(f"{action.name}/", wrap(self._view(action)), name=f"pgbus_{name}_{action.name}")
+                for action in self.key_decisions
             ),
         ]
 
-    def may(self, request: HttpRequest, decision: KeyDecision) -> bool:
+    def may(self, request: HttpRequest, action: KeyDecision) -> bool:
         """Return whether the user has all permissions that the action requires, including the view permission."""
-        return self.has_all(request, *decision.permissions)
+        return self.has_all(request, *action.permissions)
 
     def has_all(self, request: HttpRequest, *permissions: str) -> bool:
         """Return whether the user has all of these permissions."""
         user: Any = request.user
         return bool(user.has_perms(permissions))
 
-    def decide_url(self, decision: KeyDecision, **query: Any) -> str:
+    def decide_url(self, action: KeyDecision, **query: Any) -> str:
         """Return the URL of an action's confirmation page."""
-        return f"{self.url(decision.name)}?{urlencode(query)}"
+        return f"{self.url(action.name)}?{urlencode(query)}"
 
     def home(self, request: HttpRequest) -> str:
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
-    def _view(self, decision: KeyDecision) -> Callable[..., HttpResponse]:
+    def _view(self, action: KeyDecision) -> Callable[..., HttpResponse]:
         def view(request: HttpRequest) -> HttpResponse:
-            return self._decide(request, decision)
+            return self._handle_action(request, action)
 
         return view
 
     @within_bounds
-    def _decide(self, request: HttpRequest, decision: KeyDecision) -> HttpResponse:
-        if not self.may(request, decision):
+    def _handle_action(self, request: HttpRequest, action: KeyDecision) -> HttpResponse:
+        if not self.may(request, action):
             raise PermissionDenied
         if request.method not in {"GET", "HEAD", "POST"}:
             return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
-        found = decision.find(request.GET)
+        found = action.find(request.GET)
         if found is None:
-            self.message_user(request, str(decision.gone), messages.WARNING)
-        elif request.method == "POST" and decision.confirmed(request.POST):
-            for text, level in decision.carry_out(found, request.POST, Log(request.user)):
+            self.message_user(request, str(action.gone), messages.WARNING)
+        elif request.method == "POST" and action.confirmed(request.POST):
+            for text, level in action.carry_out(found, request.POST, Log(request.user)):
                 self.message_user(request, text, level)
         else:
-            return self._ask(request, decision, found)
+            return self._confirmation_page(request, action, found)
         return HttpResponseRedirect(self.home(request))
 
-    def _ask(self, request: HttpRequest, decision: KeyDecision, found: Any) -> HttpResponse:
+    def _confirmation_page(self, request: HttpRequest, action: KeyDecision, found: Any) -> HttpResponse:
         context = {
-            "crumb": decision.label,
-            "key": formatting.showable(decision.key(found)),
+            "crumb": action.label,
+            "key": formatting.showable(action.key(found)),
             "back": self.home(request),
-            **decision.ask(found),
+            **action.ask(found),
         }
-        return self.page(request, decision.template(found), context)
+        return self.page(request, action.template(found), context)

@@ -11,12 +11,12 @@ from django.utils.dateparse import parse_datetime
 from django.utils.timezone import is_naive
 
 # NUL and lone surrogates. A request can produce a lone surrogate by declaring an unusual charset.
-UNREADABLE: Final = re.compile("[\x00\ud800-\udfff]")
+INVALID_CHARACTERS: Final = re.compile("[\x00\ud800-\udfff]")
 
 
 def parsed_text(query: QueryDict, name: str, most: int | None = None) -> str:
     """Return a query parameter without the characters that PostgreSQL rejects, or "" if it is missing."""
-    return UNREADABLE.sub("", query.get(name, ""))[:most].strip()
+    return INVALID_CHARACTERS.sub("", query.get(name, ""))[:most].strip()
 
 
 def parsed_moment(text: str) -> datetime | None:

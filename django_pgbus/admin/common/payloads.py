@@ -32,12 +32,12 @@ from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.redaction.scrubbing import Scrubber
 
 MOST_CHARACTERS: Final = 20_000
-MOST_LINE: Final = 300
+MAX_SUMMARY_CHARACTERS: Final = 300
 Tasks = Mapping[str, AnyTask | None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Attempt:
+class FailedAttempt:
     """One failed attempt of a job. Fields that are missing or invalid in the stored record are empty."""
 
     number: int | None
@@ -65,21 +65,23 @@ def unique_by(stored: str | None) -> SafeString | str:
     """Describe the job's uniqueness key as HTML, or return "" if it has none."""
     if (unique := _constraints(stored).unique) is None:
         return ""
-    told = gettext("at most one job with this key, from enqueueing until it has run")
+    description = gettext("at most one job with this key, from enqueueing until it has run")
     if unique.strategy == "while_executing":
-        told = gettext("at most one job with this key runs at a time")
-    return _of_key(unique.name or unique.key, told)
+        description = gettext("at most one job with this key runs at a time")
+    return _key_html(unique.name or unique.key, description)
 
 
 def limited_to(stored: str | None) -> SafeString | str:
     """Describe the job's concurrency limit as HTML, or return "" if it has none."""
     if (limit := _constraints(stored).limit) is None:
         return ""
-    told = gettext("at most %(number)s at once; a running job is presumed dead after %(age)s without a heartbeat")
-    return _of_key(limit.name or limit.key, told % {"number": number(limit.to), "age": age(limit.duration)})
+    description = gettext(
+        "at most %(number)s at once; a running job is presumed dead after %(age)s without a heartbeat"
+    )
+    return _key_html(limit.name or limit.key, description % {"number": number(limit.to), "age": age(limit.duration)})
 
 
-def chosen_key(key: str, stored: str | None) -> str:
+def key_display_name(key: str, stored: str | None) -> str:
     """Return the display name of a key. The job's constraints hold that name if the key is hashed or contains a secret."""
     return showable(_constraints(stored).name_of(key))
 
@@ -108,12 +110,12 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
         return showable(scrub(stored), MOST_CHARACTERS)
 
 
-def attempts(errors: Any, payload: str, task: AnyTask | None) -> list[Attempt]:
+def attempts(errors: Any, payload: str, task: AnyTask | None) -> list[FailedAttempt]:
     """Return the recorded failed attempts, most recent first."""
-    return attempts_without(errors, _scrubber(payload, task))
+    return scrubbed_attempts(errors, _scrubber(payload, task))
 
 
-def attempts_without(errors: Any, scrub: Callable[[str], str]) -> list[Attempt]:
+def scrubbed_attempts(errors: Any, scrub: Callable[[str], str]) -> list[FailedAttempt]:
     """Return the recorded failed attempts, most recent first, with `scrub` applied to their tracebacks."""
     entries = [entry for entry in errors if isinstance(entry, dict)] if isinstance(errors, list) else []
     return [_attempt(entry, scrub) for entry in reversed(entries)]
@@ -125,9 +127,9 @@ def last_line(exception: Any, traceback: Any) -> str:
     lines = [line for line in str(traceback or "").splitlines() if line.strip()]
     # With a multi-line error message, the exception's name is not on the traceback's last line.
     named = next((line for line in reversed(lines) if name and line.lstrip().split(":")[0].endswith(name)), "")
-    said = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
-    text = f"{name}: {said}" if name and said else name or said
-    return showable(text if len(text) <= MOST_LINE else f"{text[:MOST_LINE]}…")
+    summary = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
+    text = f"{name}: {summary}" if name and summary else name or summary
+    return showable(text if len(text) <= MAX_SUMMARY_CHARACTERS else f"{text[:MAX_SUMMARY_CHARACTERS]}…")
 
 
 def pretty(value: Any) -> str:
@@ -138,15 +140,15 @@ def pretty(value: Any) -> str:
         return MASK
 
 
-def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
+def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> FailedAttempt:
     nth = entry.get("attempt")
-    return Attempt(
+    return FailedAttempt(
         number=nth if isinstance(nth, int) else None,
         exception=showable(str(entry.get("exception") or "")),
         traceback=showable(scrub(str(entry.get("traceback") or "")), MOST_CHARACTERS),
         worker=str(entry.get("worker") or ""),
-        started_at=_moment(entry.get("started_at")),
-        failed_at=_moment(entry.get("failed_at")),
+        started_at=_parse_timestamp(entry.get("started_at")),
+        failed_at=_parse_timestamp(entry.get("failed_at")),
     )
 
 
@@ -157,8 +159,10 @@ def _constraints(stored: str | None) -> Constraints:
         return constraints.NONE
 
 
-def _of_key(key: str, told: str) -> SafeString:
-    return format_html('<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', showable(key), told)
+def _key_html(key: str, description: str) -> SafeString:
+    return format_html(
+        '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', showable(key), description
+    )
 
 
 def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
@@ -170,7 +174,7 @@ def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
         return lambda text: MASK
 
 
-def _moment(text: Any) -> datetime | None:
+def _parse_timestamp(text: Any) -> datetime | None:
     """Parse a timestamp from a job's error history into local time. Return None if it is invalid or out of range."""
     try:
         at = parse_datetime(str(text))

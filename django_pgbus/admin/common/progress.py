@@ -18,14 +18,14 @@ from django.http import HttpRequest
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import BoundedPaginator, TookTooLongError, bounded, estimated
+from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, bounded, estimated_row_count
 
-MOST_COUNTED: Final = 1_000_000
-COUNTING: Final = 2_000
+MAX_COUNTED_ROWS: Final = 1_000_000
+COUNT_TIMEOUT_MS: Final = 2_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Progress:
+class ActionProgress:
     """
     The progress of an admin action that runs over several requests.
 
@@ -41,7 +41,7 @@ class Progress:
     over: bool = False
 
     @classmethod
-    def of(cls, data: Mapping[str, Any]) -> Progress | None:
+    def of(cls, data: Mapping[str, Any]) -> ActionProgress | None:
         """Read the progress from form data, or return None if its fields are missing or invalid."""
         try:
             total, done, left, after = (int(data[name]) for name in ("total", "done", "left", "after"))
@@ -55,7 +55,7 @@ class Progress:
         numbers = [(name, getattr(self, name)) for name in ("total", "done", "left", "after")]
         return [*numbers, ("about", int(self.about))]
 
-    def and_then(self, ids: Sequence[int], done: int, *, over: bool) -> Progress:
+    def advance(self, ids: Sequence[int], done: int, *, over: bool) -> ActionProgress:
         """Return the progress after processing `ids`, of which `done` were changed."""
         left = self.left + len(ids) - done
         return replace(self, done=self.done + done, left=left, after=ids[-1] if ids else self.after, over=over)
@@ -76,10 +76,10 @@ class Progress:
         number, total = formatting.number(self.done), formatting.number(self.total)
         if self.over:
             return gettext("Finished: %(number)s done.") % {"number": number}
-        told = (
+        template = (
             gettext("%(number)s of about %(total)s done.") if self.about else gettext("%(number)s of %(total)s done.")
         )
-        return told % {"number": number, "total": total}
+        return template % {"number": number, "total": total}
 
     @property
     def left_text(self) -> str:
@@ -90,24 +90,24 @@ class Progress:
         return text % {"number": formatting.number(self.left)}
 
 
-def counted(paginator: Any) -> tuple[int, bool]:
+def count_selection(paginator: Any) -> tuple[int, bool]:
     """
     Return the number of selected rows and whether it is an estimate.
 
-    The number is exact if it is at most `MOST_COUNTED` and the count query finishes within its timeout.
+    The number is exact if it is at most `MAX_COUNTED_ROWS` and the count query finishes within its timeout.
     """
     assert isinstance(paginator, BoundedPaginator)
     if not paginator.more:
         return paginator.found, False
     rows: Any = paginator.object_list
     try:
-        with bounded(COUNTING):
-            number = int(rows.order_by().values("pk")[: MOST_COUNTED + 1].count())
-    except TookTooLongError:
+        with bounded(COUNT_TIMEOUT_MS):
+            number = int(rows.order_by().values("pk")[: MAX_COUNTED_ROWS + 1].count())
+    except PageTimeoutError:
         return paginator.found, True
-    if number <= MOST_COUNTED:
+    if number <= MAX_COUNTED_ROWS:
         return number, False
-    return max(number - 1, 0 if rows.query.where else estimated(rows.model)), True
+    return max(number - 1, 0 if rows.query.where else estimated_row_count(rows.model)), True
 
 
 def log_together(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
@@ -122,11 +122,11 @@ def log_together(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
         object_repr=gettext("%(number)s jobs, from %(first)s to %(last)s")
         % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]},
         action_flag=CHANGE,
-        change_message=text % {"log": log, "number": formatting.number(len(ids)), "ids": ", ".join(_runs(ids))},
+        change_message=text % {"log": log, "number": formatting.number(len(ids)), "ids": ", ".join(_id_ranges(ids))},
     )
 
 
-def _runs(ids: Iterable[int]) -> Iterator[str]:
+def _id_ranges(ids: Iterable[int]) -> Iterator[str]:
     """Yield ascending ids as strings, with consecutive ids collapsed to "first-last"."""
     first = last = None
     for id in ids:

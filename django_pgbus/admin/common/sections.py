@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from django.db import DatabaseError
 
-from django_pgbus.admin.common.limits import TookTooLongError, bounded
+from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 
 # The timeout per statement. It is short because a page has many sections and refreshes often.
-PATIENCE: Final = 2_000
+STATEMENT_TIMEOUT_MS: Final = 2_000
 
 logger = logging.getLogger("django_pgbus")
 
@@ -47,14 +47,14 @@ def read(parts: Mapping[str, Callable[[], Any]]) -> Found:
         before = len(left)
         name = left[0]
         try:
-            with bounded(PATIENCE):
+            with bounded(STATEMENT_TIMEOUT_MS):
                 while left:
                     name = left.pop(0)
                     found[name] = parts[name]()
         except Exception as error:
             found.pop(name, None)
-            unread[name] = isinstance(error, TookTooLongError)
-            if not isinstance(error, (TookTooLongError, DatabaseError)):  # Any other error is a bug in pgbus.
+            unread[name] = isinstance(error, PageTimeoutError)
+            if not isinstance(error, (PageTimeoutError, DatabaseError)):  # Any other error is a bug in pgbus.
                 logger.exception("Failed to load the admin page section %r.", name)
             if len(left) == before:  # BEGIN failed, so the database is unreachable. Skip the remaining sections.
                 unread.update(dict.fromkeys(left, False))

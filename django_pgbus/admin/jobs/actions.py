@@ -11,22 +11,22 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import Decision, Done
+from django_pgbus.admin.common.actions import ActionOutcome, JobAction
 from django_pgbus.tasks import lifecycle
 
 # --- run now ------------------------------------------------------------------------------------------
 
 
-def _run_now(ids: Sequence[int], seen: datetime | None) -> list[Done]:
+def _run_now(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     outcome = lifecycle.run_now(ids)
     return [
-        Done(outcome.in_line, gettext("Run now."), _in_line),
-        Done(outcome.parked, gettext("Run now."), _asks, messages.INFO, "parked"),
-        Done(outcome.left, "", _had_no_time, messages.WARNING),
+        ActionOutcome(outcome.in_line, gettext("Run now."), _ready_message),
+        ActionOutcome(outcome.parked, gettext("Run now."), _parked_message, messages.INFO, "parked"),
+        ActionOutcome(outcome.left, "", _not_delayed_message, messages.WARNING),
     ]
 
 
-def _in_line(number: int) -> str:
+def _ready_message(number: int) -> str:
     text = ngettext(
         "%(number)s job is now ready to run.",
         "%(number)s jobs are now ready to run.",
@@ -35,7 +35,7 @@ def _in_line(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _asks(number: int) -> str:
+def _parked_message(number: int) -> str:
     text = ngettext(
         "%(number)s job is now due. It will run when its slot or key is free.",
         "%(number)s jobs are now due. Each will run when its slot or key is free.",
@@ -44,7 +44,7 @@ def _asks(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _had_no_time(number: int) -> str:
+def _not_delayed_message(number: int) -> str:
     text = ngettext(
         "%(number)s job was not scheduled for later and was left unchanged.",
         "%(number)s jobs were not scheduled for later and were left unchanged.",
@@ -53,11 +53,11 @@ def _had_no_time(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-RUN_NOW: Final = Decision(
+RUN_NOW: Final = JobAction(
     name="run_now",
     permission="pgbus.run_job_now",
     label=_("Run now"),
-    action=_("Run selected %(verbose_name_plural)s now"),
+    menu_label=_("Run selected %(verbose_name_plural)s now"),
     question=lambda n: (
         ngettext("Run %(number)s job now?", "Run %(number)s jobs now?", n) % {"number": formatting.number(n)}
     ),
@@ -70,21 +70,21 @@ RUN_NOW: Final = Decision(
         " it will wait until the queue is resumed."
     ),
     carry_out=_run_now,
-    fits=lambda row: getattr(row, "due_at", None) is not None,
+    applies_to=lambda row: getattr(row, "due_at", None) is not None,
 )
 
 # --- hand back ----------------------------------------------------------------------------------------
 
 
-def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[Done]:
+def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     returned = frozenset(lifecycle.hand_back_running(ids, seen))
     return [
-        Done(returned, gettext("Handed back while it ran."), _handed_back),
-        Done(frozenset(ids) - returned, "", _did_not_run, messages.WARNING),
+        ActionOutcome(returned, gettext("Handed back while it ran."), _requeued_message),
+        ActionOutcome(frozenset(ids) - returned, "", _not_running_message, messages.WARNING),
     ]
 
 
-def _handed_back(number: int) -> str:
+def _requeued_message(number: int) -> str:
     text = ngettext(
         "%(number)s job was taken from its worker and requeued.",
         "%(number)s jobs were taken from their workers and requeued.",
@@ -93,7 +93,7 @@ def _handed_back(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _did_not_run(number: int) -> str:
+def _not_running_message(number: int) -> str:
     text = ngettext(
         "%(number)s job was left unchanged: it was not running, had been claimed again, or is being discarded.",
         "%(number)s jobs were left unchanged: they were not running, had been claimed again, or are being discarded.",
@@ -102,15 +102,15 @@ def _did_not_run(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _runs(row: Any) -> bool:
+def _is_running(row: Any) -> bool:
     return getattr(row, "leased_until", None) is not None and not row.discard_requested
 
 
-HAND_BACK: Final = Decision(
+HAND_BACK: Final = JobAction(
     name="hand_back",
     permission="pgbus.hand_back_job",
     label=_("Hand back"),
-    action=_("Hand back selected %(verbose_name_plural)s"),
+    menu_label=_("Hand back selected %(verbose_name_plural)s"),
     question=lambda n: (
         ngettext("Hand back %(number)s running job?", "Hand back %(number)s running jobs?", n)
         % {"number": formatting.number(n)}
@@ -126,27 +126,29 @@ HAND_BACK: Final = Decision(
     ),
     carry_out=_hand_back,
     destroys=True,
-    fits=_runs,
+    applies_to=_is_running,
 )
 
 # --- discard ------------------------------------------------------------------------------------------
 
 
-def _discard(ids: Sequence[int], seen: datetime | None) -> list[Done]:
+def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     outcome = lifecycle.discard(ids)
     return [
-        Done(outcome.settled, gettext("Discarded."), _discarded),
-        Done(outcome.marked, gettext("Discard requested while it ran."), _marked, messages.INFO),
-        Done(outcome.gone, "", _left, messages.WARNING),
+        ActionOutcome(outcome.settled, gettext("Discarded."), _discarded_message),
+        ActionOutcome(
+            outcome.marked, gettext("Discard requested while it ran."), _discard_requested_message, messages.INFO
+        ),
+        ActionOutcome(outcome.gone, "", _already_ended_message, messages.WARNING),
     ]
 
 
-def _discarded(number: int) -> str:
+def _discarded_message(number: int) -> str:
     text = ngettext("%(number)s job was discarded.", "%(number)s jobs were discarded.", number)
     return text % {"number": formatting.number(number)}
 
 
-def _marked(number: int) -> str:
+def _discard_requested_message(number: int) -> str:
     text = ngettext(
         "%(number)s job is running. Its worker will be asked to stop it at the next heartbeat.",
         "%(number)s jobs are running. Their workers will be asked to stop them at the next heartbeat.",
@@ -155,7 +157,7 @@ def _marked(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _left(number: int) -> str:
+def _already_ended_message(number: int) -> str:
     text = ngettext(
         "%(number)s job had already ended and was left unchanged.",
         "%(number)s jobs had already ended and were left unchanged.",
@@ -164,11 +166,11 @@ def _left(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-DISCARD: Final = Decision(
+DISCARD: Final = JobAction(
     name="discard",
     permission="pgbus.discard_job",
     label=_("Discard"),
-    action=_("Discard selected %(verbose_name_plural)s"),
+    menu_label=_("Discard selected %(verbose_name_plural)s"),
     question=lambda n: (
         ngettext("Discard %(number)s job?", "Discard %(number)s jobs?", n) % {"number": formatting.number(n)}
     ),

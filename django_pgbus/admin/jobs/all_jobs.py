@@ -24,16 +24,16 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.actions import LISTED, SEEN, DecidingAdmin, Decision
+from django_pgbus.admin.common.actions import LISTED, SEEN_AT_FIELD, JobAction, JobActionAdmin
 from django_pgbus.admin.common.base import within_bounds
 from django_pgbus.admin.common.filters import parsed_event
-from django_pgbus.admin.common.limits import REACH, TookTooLongError, bounded
-from django_pgbus.admin.common.lists import NEWEST
+from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, PageTimeoutError, bounded
+from django_pgbus.admin.common.lists import NEWEST_ONLY_NOTICE
 from django_pgbus.admin.common.markup import shown_path
 from django_pgbus.admin.common.params import parsed_moment, parsed_text
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.base import WorkAdmin
-from django_pgbus.admin.jobs.tabs import ALL, QUICK, tabs
+from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
@@ -55,17 +55,17 @@ MODELS: Final[dict[str, type[Model]]] = {
     stats.DEAD: DeadLetter,
     stats.DONE: Archived,
 }
-NAMES: Final[dict[str, Text]] = {
+TABLE_LABELS: Final[dict[str, Text]] = {
     stats.LINE: _("ready and running jobs"),
     stats.DELAYED: _("delayed jobs"),
     stats.PARKED: _("parked jobs"),
     stats.DEAD: _("dead letters"),
 }
 PER_PAGE: Final = 50
-EACH: Final = 1_000  # The timeout for each table after the combined query has timed out.
-ASKED: Final = frozenset({"q", "below"})  # Any other parameter is a filter of the messages table.
-ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
-LABELS: Final[dict[str, Text]] = {
+PER_TABLE_TIMEOUT_MS: Final = 1_000  # The timeout for each table after the combined query has timed out.
+COMBINED_LIST_PARAMS: Final = frozenset({"q", "below"})  # Any other parameter is a filter of the messages table.
+ACTION_ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
+ACTION_LABELS: Final[dict[str, Text]] = {
     "run_now": _("Run selected jobs now"),
     "hand_back": _("Hand back selected jobs"),
     "redrive": _("Redrive selected dead letters"),
@@ -73,31 +73,31 @@ LABELS: Final[dict[str, Text]] = {
 }
 
 
-NOBODY: Final = AtKey()
+NO_KEY_MATCHES: Final = AtKey()
 Note = dict[str, Text]
 
 
 @dataclass(slots=True, kw_only=True)
-class Found:
+class JobPage:
     """One page of job ids in descending order, the notices to show, and the id below which the next page starts."""
 
     ids: Sequence[int]
     notes: list[Note]
     below: int | None = None
-    key: AtKey = NOBODY
+    key: AtKey = NO_KEY_MATCHES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Fitting:
+class TableSelection:
     """The selected jobs of one table, with the ModelAdmin and the action that will process them."""
 
-    admin: DecidingAdmin
-    decision: Decision
+    admin: JobActionAdmin
+    action: JobAction
     jobs: Sequence[Job]
 
 
 @dataclass(frozen=True, slots=True)
-class Chosen:
+class SelectedJob:
     """A selected job as listed on the confirmation page."""
 
     text: str
@@ -107,12 +107,12 @@ class Chosen:
         return self.text
 
 
-class AllJobsAdmin(WorkAdmin):
+class AllJobsAdmin(BaseJobAdmin):
     """Replace the unfiltered change list with the combined list of jobs in all states."""
 
     def shows_all(self, request: HttpRequest) -> bool:
         """Return whether the request is for the combined list, which is the case if it has no filter parameters."""
-        return request.GET.keys() <= ASKED
+        return request.GET.keys() <= COMBINED_LIST_PARAMS
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the combined list or, if a filter is set, Django's change list of ready and running jobs."""
@@ -127,7 +127,7 @@ class AllJobsAdmin(WorkAdmin):
             case "GET" | "HEAD":
                 return self._list(request)
             case "POST":
-                return self._decide_on_chosen(request, request.POST.get("action", ""))
+                return self._handle_selection(request, request.POST.get("action", ""))
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
     # --- the list -----------------------------------------------------------------------------------------
@@ -145,7 +145,11 @@ class AllJobsAdmin(WorkAdmin):
             "search": formatting.showable(search),
             "rows": rows,
             "notes": found.notes,
-            "actions": [(name, LABELS[name]) for name in ORDER if any(self._deciders(request, name).values())],
+            "actions": [
+                (name, ACTION_LABELS[name])
+                for name in ACTION_ORDER
+                if any(self._actions_by_table(request, name).values())
+            ],
             "first_url": f"?{urlencode({'q': search})}" if search else self.url("changelist"),
             "is_first": below == stats.NEWEST_OF_ALL,
             "older_url": f"?{urlencode(older)}" if found.below else "",
@@ -153,26 +157,28 @@ class AllJobsAdmin(WorkAdmin):
         }
         return self.page(request, "jobs.html", context)
 
-    def _newest(self, places: Sequence[str], below: int) -> Found:
-        look, notes = _gathered(lambda some: stats.newest(some, PER_PAGE + 1, below), places)
-        ids = look.ids
-        return Found(ids=ids[:PER_PAGE], notes=notes, below=ids[PER_PAGE - 1] if len(ids) > PER_PAGE else None)
+    def _newest(self, places: Sequence[str], below: int) -> JobPage:
+        result, notes = _query_tables(lambda some: stats.newest(some, PER_PAGE + 1, below), places)
+        ids = result.ids
+        return JobPage(ids=ids[:PER_PAGE], notes=notes, below=ids[PER_PAGE - 1] if len(ids) > PER_PAGE else None)
 
-    def _searched(self, request: HttpRequest, places: Sequence[str], search: str, below: int) -> Found:
+    def _searched(self, request: HttpRequest, places: Sequence[str], search: str, below: int) -> JobPage:
         if (pk := parsed_id(search)) is not None:
-            return Found(ids=[pk], notes=[])
+            return JobPage(ids=[pk], notes=[])
         if (event := parsed_event(search)) is not None:
             copies = event_stats.copies(event, PER_PAGE)
             url = self.link(request, Subscription, q=event)
             leads: Note = {"text": _("This is an event ID. View the status of the event."), "url": url}
-            return Found(ids=[copy.id for copy in copies], notes=[leads] if url else [])
-        key = self._at_key(request, search) if below == stats.NEWEST_OF_ALL else NOBODY
-        look, notes = _gathered(lambda some: stats.named(search, some, PER_PAGE + 1, REACH, below), places)
-        ids = look.ids
-        notes = [*self._of_key(request, search, key), *notes]
-        if look.unseen is not None:
-            notes.append({"text": NEWEST % {"number": formatting.number(REACH)}, "url": ""})
-        return Found(
+            return JobPage(ids=[copy.id for copy in copies], notes=[leads] if url else [])
+        key = self._at_key(request, search) if below == stats.NEWEST_OF_ALL else NO_KEY_MATCHES
+        result, notes = _query_tables(
+            lambda some: stats.named(search, some, PER_PAGE + 1, MAX_SCANNED_ROWS, below), places
+        )
+        ids = result.ids
+        notes = [*self._key_notices(request, search, key), *notes]
+        if result.unseen is not None:
+            notes.append({"text": NEWEST_ONLY_NOTICE % {"number": formatting.number(MAX_SCANNED_ROWS)}, "url": ""})
+        return JobPage(
             ids=sorted({*key.jobs, *ids[:PER_PAGE]}, reverse=True),
             notes=notes,
             below=ids[PER_PAGE - 1] if len(ids) > PER_PAGE else None,
@@ -191,28 +197,28 @@ class AllJobsAdmin(WorkAdmin):
             batches=found.batches if unique else (),
         )
 
-    def _of_key(self, request: HttpRequest, search: str, key: AtKey) -> Iterator[Note]:
+    def _key_notices(self, request: HttpRequest, search: str, key: AtKey) -> Iterator[Note]:
         """Yield notices about the jobs and batches that hold or wait for the searched key."""
         locks = self.link(request, Semaphore, q=search)
         if key.slots:
-            told = {"number": _up_to(number := len(key.slots))}
+            text_values = {"number": _capped_count(number := len(key.slots))}
             text = ngettext(
                 "%(number)s job holds a slot of this key.", "%(number)s jobs hold a slot of this key.", number
             )
-            yield {"text": text % told, "url": locks}
+            yield {"text": text % text_values, "url": locks}
         if key.locks:
             yield {"text": gettext("Job %(id)s holds this uniqueness key.") % {"id": key.locks[0]}, "url": locks}
         for batch in key.batches:
             url = self.link(request, Batch, "change", quote(batch))
             yield {"text": gettext("Batch %(id)s holds this uniqueness key.") % {"id": batch}, "url": url}
         if key.parked:
-            told = {"number": _up_to(number := len(key.parked))}
+            text_values = {"number": _capped_count(number := len(key.parked))}
             text = ngettext(
                 "%(number)s job is parked for this key.", "%(number)s jobs are parked for this key.", number
             )
-            yield {"text": text % told, "url": locks}
+            yield {"text": text % text_values, "url": locks}
 
-    def _rows(self, request: HttpRequest, found: Found) -> Iterator[dict[str, Any]]:
+    def _rows(self, request: HttpRequest, found: JobPage) -> Iterator[dict[str, Any]]:
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
         jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
         now = job_status.situation()
@@ -220,7 +226,7 @@ class AllJobsAdmin(WorkAdmin):
         codes = {(path, of_event): job_labels.code_at(path, of_event=of_event) for path, of_event in paths}
         for job in jobs:
             code = codes[job.task, job_labels.of_event(job)]
-            stands = job_labels.standing(job, now, has_code=code is not None)
+            status = job_labels.standing(job, now, has_code=code is not None)
             when, moment = job_labels.when(job, now.pauses.now)
             yield {
                 "id": str(job.id),
@@ -230,8 +236,8 @@ class AllJobsAdmin(WorkAdmin):
                 "found": code is not None,
                 "topic": _topic(job),
                 "queue": formatting.showable(job.queue),
-                "standing": stands,
-                "why": job_labels.why(job, stands, code),
+                "standing": status,
+                "why": job_labels.why(job, status, code),
                 "key": job_labels.key(job),
                 "key_url": self.link(request, Semaphore, q=payloads.key_reference(job.key, job.constraints))
                 if job.key
@@ -246,49 +252,57 @@ class AllJobsAdmin(WorkAdmin):
 
     # --- actions ------------------------------------------------------------------------------------------
 
-    def _deciders(self, request: HttpRequest, name: str) -> dict[str, tuple[DecidingAdmin, Decision] | None]:
+    def _actions_by_table(self, request: HttpRequest, name: str) -> dict[str, tuple[JobActionAdmin, JobAction] | None]:
         """Map each table to its ModelAdmin and its action called `name`, or to None if the user has no such action."""
-        found: dict[str, tuple[DecidingAdmin, Decision] | None] = {}
+        found: dict[str, tuple[JobActionAdmin, JobAction] | None] = {}
         for place in stats.OPEN:
             try:
                 other: Any = self.admin_site.get_model_admin(MODELS[place])
             except NotRegistered:
                 continue
-            named = [one for one in getattr(other, "decisions", ()) if one.name == name and other.may(request, one)]
+            named = [one for one in getattr(other, "job_actions", ()) if one.name == name and other.may(request, one)]
             found[place] = (other, named[0]) if named else None
         return found
 
-    def _decide_on_chosen(self, request: HttpRequest, name: str) -> HttpResponse:
-        deciders = self._deciders(request, name)
-        if not any(deciders.values()):
+    def _handle_selection(self, request: HttpRequest, name: str) -> HttpResponse:
+        table_actions = self._actions_by_table(request, name)
+        if not any(table_actions.values()):
             raise PermissionDenied
         ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:LIMIT] if (pk := parsed_id(text))]
-        jobs = stats.jobs(ids, [place for place in deciders if self.link(request, MODELS[place])]) if ids else []
+        jobs = stats.jobs(ids, [place for place in table_actions if self.link(request, MODELS[place])]) if ids else []
         if not jobs:
             text = gettext("Nothing was changed. The selected jobs have finished or no longer exist.")
             self.message_user(request, text if ids else gettext("No jobs were selected."), messages.WARNING)
             return HttpResponseRedirect(request.get_full_path())
-        fitting = list(_fitting(jobs, deciders))
-        unfit = len(jobs) - sum(len(one.jobs) for one in fitting)
-        if request.POST.get("post") != "yes" and fitting:
-            return self._ask_about_chosen(request, name, ids, fitting, unfit)
-        for one in fitting:
-            seen = parsed_moment(request.POST.get(SEEN, ""))
-            told = one.admin.carry_out(request, one.decision, [job.id for job in one.jobs], seen)
-            one.admin.tell(request, told)
-        for number, tell in ((unfit, _unfit), (len(set(ids)) - len(jobs), _gone)):
+        selections = list(_group_by_table(jobs, table_actions))
+        not_applicable = len(jobs) - sum(len(one.jobs) for one in selections)
+        if request.POST.get("post") != "yes" and selections:
+            return self._confirm_selection(request, name, ids, selections, not_applicable)
+        for one in selections:
+            seen = parsed_moment(request.POST.get(SEEN_AT_FIELD, ""))
+            counts = one.admin.carry_out(request, one.action, [job.id for job in one.jobs], seen)
+            one.admin.show_messages(request, counts)
+        for number, message_for in (
+            (not_applicable, _not_applicable_message),
+            (len(set(ids)) - len(jobs), _already_ended_message),
+        ):
             if number:
-                self.message_user(request, tell(number), messages.WARNING)
+                self.message_user(request, message_for(number), messages.WARNING)
         return HttpResponseRedirect(request.get_full_path())
 
-    def _ask_about_chosen(
-        self, request: HttpRequest, name: str, ids: Sequence[int], fitting: Sequence[Fitting], unfit: int
+    def _confirm_selection(
+        self,
+        request: HttpRequest,
+        name: str,
+        ids: Sequence[int],
+        selections: Sequence[TableSelection],
+        not_applicable: int,
     ) -> HttpResponse:
-        jobs = [job for one in fitting for job in one.jobs]
-        warnings = dict.fromkeys(str(one.decision.warning) for one in fitting)
-        first = fitting[0].decision
+        jobs = [job for one in selections for job in one.jobs]
+        warnings = dict.fromkeys(str(one.action.warning) for one in selections)
+        first = selections[0].action
         rows = [
-            Chosen(formatting.showable(str(job)), job_labels.code_at(job.task, of_event=job_labels.of_event(job)))
+            SelectedJob(formatting.showable(str(job)), job_labels.code_at(job.task, of_event=job_labels.of_event(job)))
             for job in jobs[:LISTED]
         ]
         context = {
@@ -297,30 +311,32 @@ class AllJobsAdmin(WorkAdmin):
             "warning": " ".join(warnings),
             "button": first.button(len(jobs)),
             "destroys": first.destroys,
-            "aside": _unfit(unfit) if unfit else "",
+            "aside": _not_applicable_message(not_applicable) if not_applicable else "",
             "rows": rows,
             "not_listed": formatting.number(len(jobs) - len(rows)) if len(jobs) > len(rows) else "",
             "hidden": [
                 *((ACTION_CHECKBOX_NAME, id) for id in ids),
                 ("action", name),
-                (SEEN, pauses().now.isoformat()),
+                (SEEN_AT_FIELD, pauses().now.isoformat()),
             ],
             "back": request.get_full_path(),
         }
         return self.page(request, "confirm.html", context)
 
 
-def _fitting(jobs: Sequence[Job], deciders: dict[str, tuple[DecidingAdmin, Decision] | None]) -> Iterator[Fitting]:
+def _group_by_table(
+    jobs: Sequence[Job], table_actions: dict[str, tuple[JobActionAdmin, JobAction] | None]
+) -> Iterator[TableSelection]:
     """Group the jobs by table, and omit those to which the action does not apply."""
-    for place, decider in deciders.items():
-        if decider is None:
+    for place, table_action in table_actions.items():
+        if table_action is None:
             continue
-        admin, decision = decider
-        if fit := [job for job in jobs if job.place == place and decision.fits(job)]:
-            yield Fitting(admin=admin, decision=decision, jobs=fit)
+        admin, action = table_action
+        if fit := [job for job in jobs if job.place == place and action.applies_to(job)]:
+            yield TableSelection(admin=admin, action=action, jobs=fit)
 
 
-def _unfit(number: int) -> str:
+def _not_applicable_message(number: int) -> str:
     text = ngettext(
         "%(number)s of the selected jobs is left unchanged: this action does not apply to its state, or you "
         "do not have permission.",
@@ -331,7 +347,7 @@ def _unfit(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _gone(number: int) -> str:
+def _already_ended_message(number: int) -> str:
     text = ngettext(
         "%(number)s of the selected jobs had already ended and was left unchanged.",
         "%(number)s of the selected jobs had already ended and were left unchanged.",
@@ -353,25 +369,25 @@ def _holds(job: Job, key: AtKey) -> str:
     return gettext("Holds this uniqueness key.") if job.id in key.locks else ""
 
 
-def _up_to(number: int) -> str:
+def _capped_count(number: int) -> str:
     return f"{formatting.number(number)}{'+' if number >= PER_PAGE else ''}"
 
 
-def _gathered(read: Callable[[Sequence[str]], Look], places: Sequence[str]) -> tuple[Look, list[Note]]:
+def _query_tables(read: Callable[[Sequence[str]], Look], places: Sequence[str]) -> tuple[Look, list[Note]]:
     """Query all tables together. After a timeout, query each separately and add a notice for any that times out again."""
     try:
-        with bounded(QUICK):
+        with bounded(QUICK_TIMEOUT_MS):
             return read(places), []
-    except TookTooLongError:
-        looks: list[Look] = []
+    except PageTimeoutError:
+        results: list[Look] = []
         notes: list[Note] = []
         for place in places:
             try:
-                with bounded(EACH):
-                    looks.append(read([place]))
-            except TookTooLongError:
-                text = gettext("Not shown because the query took too long: %(place)s.") % {"place": NAMES[place]}
+                with bounded(PER_TABLE_TIMEOUT_MS):
+                    results.append(read([place]))
+            except PageTimeoutError:
+                text = gettext("Not shown because the query took too long: %(place)s.") % {"place": TABLE_LABELS[place]}
                 notes.append({"text": text, "url": ""})
-        ids = {id for look in looks for id in look.ids}
-        unseen = max((look.unseen for look in looks if look.unseen is not None), default=None)
+        ids = {id for result in results for id in result.ids}
+        unseen = max((result.unseen for result in results if result.unseen is not None), default=None)
         return Look(ids=sorted(ids, reverse=True)[: PER_PAGE + 1], unseen=unseen), notes

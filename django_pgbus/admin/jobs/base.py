@@ -16,11 +16,11 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.filters import NEWEST_EVENTS, by_event, of_event, parsed_event
-from django_pgbus.admin.common.lists import GivenFilter
+from django_pgbus.admin.common.filters import EVENT_ORDERING, filter_by_event, parsed_event, selects_event_copies
+from django_pgbus.admin.common.lists import LinkedValueFilter
 from django_pgbus.admin.common.markup import shown_path, shown_standing
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
-from django_pgbus.admin.jobs.holds import held
+from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.labels import code_at
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
 from django_pgbus.admin.jobs.timeline import timeline
@@ -44,7 +44,7 @@ TABLES: Final[dict[str, type[Model]]] = {
     "discarded": Archived,
     "dead": DeadLetter,
 }
-PLACES: Final[dict[type[Model], Text]] = {
+MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
     Message: _("Job %(id)s is ready or running."),
     Delayed: _("Job %(id)s is delayed."),
     BlockedExecution: _("Job %(id)s is parked."),
@@ -54,7 +54,7 @@ PLACES: Final[dict[type[Model], Text]] = {
 MOST_OF_A_DESCRIPTION: Final = 200
 
 
-class BatchFilter(GivenFilter):
+class BatchFilter(LinkedValueFilter):
     """Show only the members of one batch. The batch's page links to this filter."""
 
     title = _("batch")
@@ -71,11 +71,11 @@ class BatchFilter(GivenFilter):
         return queryset.none() if id is None else queryset.filter(batch_id__range=(id, id))
 
 
-class WorkAdmin(EventCopiesAdmin):
+class BaseJobAdmin(EventCopiesAdmin):
     """The admin page for one job table. The URL of a job that has moved to another table redirects there."""
 
     heavy: ClassVar[tuple[str, ...]] = ("payload", "errors", "constraints")
-    may_hold: ClassVar[bool] = True  # False for jobs that have ended, which hold no slots or keys.
+    may_hold_locks: ClassVar[bool] = True  # False for jobs that have ended, which hold no slots or keys.
     search_fields = ("id",)  # Makes Django show the search box; get_search_results() does the search.
     search_help_text = _("A job ID, an event ID, or part of a task path or topic")
     sortable_by: ClassVar[tuple[str, ...]] = ("job",)
@@ -92,7 +92,7 @@ class WorkAdmin(EventCopiesAdmin):
         """Return the ordering. Batch members and event copies are listed newest first, to match their indexes."""
         if str(BatchFilter.parameter_name) in request.GET:
             return ("-batch_id", "-id")
-        return NEWEST_EVENTS if by_event(request) else super().get_ordering(request)
+        return EVENT_ORDERING if selects_event_copies(request) else super().get_ordering(request)
 
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
@@ -104,7 +104,7 @@ class WorkAdmin(EventCopiesAdmin):
         if (pk := parsed_id(term)) is not None:
             return queryset.filter(pk=pk), False
         if (event := parsed_event(term)) is not None:
-            return of_event(queryset, event), False
+            return filter_by_event(queryset, event), False
         return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False
 
     def finish_list(self, request: HttpRequest, context: dict[str, Any]) -> None:
@@ -113,7 +113,7 @@ class WorkAdmin(EventCopiesAdmin):
         listed: Any = context["cl"]
         context["pgbus_tabs"] = tabs(self, request, tab_of(self, request))
         if not listed.result_list and (pk := parsed_id(listed.query.strip())):
-            context["pgbus_elsewhere"] = self._elsewhere(request, pk)
+            context["pgbus_elsewhere"] = self._moved_notice(request, pk)
 
     @admin.display(description=_("ID"), ordering="id")
     def job(self, obj: Any) -> str:
@@ -145,7 +145,7 @@ class WorkAdmin(EventCopiesAdmin):
 
     def furnish(self, rows: Sequence[Any]) -> None:
         """Attach to each row its status and its task or handler (None if the import fails), and mask secret keys."""
-        paths = {_key(row) for row in rows}
+        paths = {_import_key(row) for row in rows}
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
         situation = job_status.situation()
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
@@ -153,7 +153,7 @@ class WorkAdmin(EventCopiesAdmin):
         for row in rows:
             if row.pk in masked:
                 row.constraints = masked[row.pk]
-            row.found_task = found[_key(row)]
+            row.found_task = found[_import_key(row)]
             row.situation = situation
             row.standing = self.standing(row)
 
@@ -181,7 +181,7 @@ class WorkAdmin(EventCopiesAdmin):
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
             "pgbus_timeline": timeline(job, _failed_attempts(job)),
-            "pgbus_held": held(self, request, job) if self.may_hold else [],
+            "pgbus_held": lock_rows(self, request, job) if self.may_hold_locks else [],
             "pgbus_waits": isinstance(job, BlockedExecution),
         }
 
@@ -208,7 +208,7 @@ class WorkAdmin(EventCopiesAdmin):
             (name, task), *others = found
             found = [(name, {**task, "fields": (*task["fields"], "member_of")}), *others]
         bound = {} if obj is None else {"unique_by": payloads.unique_by, "limited_to": payloads.limited_to}
-        fields = tuple(name for name, words_of in bound.items() if words_of(obj.constraints))
+        fields = tuple(name for name, describe in bound.items() if describe(obj.constraints))
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
 
     @admin.display(description=_("batch"))
@@ -263,29 +263,29 @@ class WorkAdmin(EventCopiesAdmin):
     ) -> HttpResponseRedirect | HttpResponse:
         """Redirect to the job's current page. Jobs move between tables as their state changes."""
         pk = parsed_id(unquote(object_id))
-        if pk is not None and (found := self._elsewhere(request, pk)):
+        if pk is not None and (found := self._moved_notice(request, pk)):
             self.message_user(request, found["text"], messages.INFO)
             return HttpResponseRedirect(found["url"])
         missing: HttpResponse = super()._get_obj_does_not_exist_redirect(request, opts, object_id)  # type: ignore[misc]
         return missing
 
-    def whereabouts(self, request: HttpRequest, pk: Any) -> str:
+    def current_url(self, request: HttpRequest, pk: Any) -> str:
         """Return the URL of the page that currently shows the job, or "" if the user cannot view one."""
         found = lifecycle.find(pk)
         return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
 
-    def _elsewhere(self, request: HttpRequest, pk: int) -> dict[str, str]:
+    def _moved_notice(self, request: HttpRequest, pk: int) -> dict[str, str]:
         found = lifecycle.find(pk)
         if found is None or TABLES[found.state] is self.model:
             return {}
         url = self.link(request, TABLES[found.state], "change", quote(pk))
-        return {"url": url, "text": PLACES[TABLES[found.state]] % {"id": pk}} if url else {}
+        return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
 
 
-def _key(row: Any) -> tuple[str, bool]:
+def _import_key(row: Any) -> tuple[str, bool]:
     return row.task, is_copy(row)
 
 
-def _failed_attempts(job: Any) -> list[payloads.Attempt]:
+def _failed_attempts(job: Any) -> list[payloads.FailedAttempt]:
     found = event_payloads.attempts if is_copy(job) else payloads.attempts
     return found(job.errors, job.payload, job.found_task)

@@ -17,11 +17,11 @@ from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.actions import Decision, Done
+from django_pgbus.admin.common.actions import ActionOutcome, JobAction
 from django_pgbus.admin.common.filters import EventFilter, EventsFilter
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
 from django_pgbus.admin.common.markup import end
-from django_pgbus.admin.jobs.base import BatchFilter, WorkAdmin
+from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
 from django_pgbus.conf import database
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Standing
@@ -31,42 +31,42 @@ from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
 
-MOST_NAMED: Final = 10  # The number of failed redrives that get an individual message.
-MOST_OF_A_KEY: Final = 200
+MAX_REPORTED_REJECTIONS: Final = 10  # The number of failed redrives that get an individual message.
+MAX_KEY_CHARACTERS: Final = 200
 
 
-def _redrive(ids: Sequence[int], seen: datetime | None) -> list[Done]:
+def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     redriven = lifecycle.redrive(ids)
     done, refused = frozenset(redriven.ids), frozenset(redriven.refused)
     return [
-        Done(done, gettext("Redriven."), _redriven),
-        Done(frozenset(redriven.members), "", _counted_before, messages.INFO, "members"),
-        *_stay(redriven.refused),
-        _gone(ids, done | refused),
+        ActionOutcome(done, gettext("Redriven."), _redriven_message),
+        ActionOutcome(frozenset(redriven.members), "", _already_counted_message, messages.INFO, "members"),
+        *_rejection_outcomes(redriven.refused),
+        _missing_outcome(ids, done | refused),
     ]
 
 
-def _stay(refused: Mapping[int, Entered]) -> Iterator[Done]:
-    """Yield the reason for each of the first `MOST_NAMED` dead letters that were not redriven, then a count of the rest."""
-    named = sorted(refused)[:MOST_NAMED]
+def _rejection_outcomes(refused: Mapping[int, Entered]) -> Iterator[ActionOutcome]:
+    """Yield the reason for each of the first `MAX_REPORTED_REJECTIONS` dead letters that were not redriven, then a count of the rest."""
+    named = sorted(refused)[:MAX_REPORTED_REJECTIONS]
     names = key_names.names_of(named)
     for id in named:
         outcome = refused[id]
         if isinstance(outcome, (HeldElsewhere, LimitReached)):
             outcome = replace(outcome, key=names.get(stored(outcome.key), outcome.key))
-        why = _why(id, outcome)
-        yield Done(frozenset([id]), "", lambda number, why=why: why, messages.WARNING, why)  # type: ignore[misc]
-    yield Done(frozenset(refused) - {*named}, "", _more_stay, messages.WARNING, "more")
+        why = _rejection_message(id, outcome)
+        yield ActionOutcome(frozenset([id]), "", lambda number, why=why: why, messages.WARNING, why)  # type: ignore[misc]
+    yield ActionOutcome(frozenset(refused) - {*named}, "", _more_rejections_message, messages.WARNING, "more")
 
 
-def _why(id: int, refused: Entered) -> str:
+def _rejection_message(id: int, refused: Entered) -> str:
     match refused:
         case HeldElsewhere(key=key, holder=None):
             text = gettext("Dead letter %(id)s was not redriven: other jobs held its key %(key)s.")
-            return text % {"id": id, "key": formatting.showable(key[:MOST_OF_A_KEY])}
+            return text % {"id": id, "key": formatting.showable(key[:MAX_KEY_CHARACTERS])}
         case HeldElsewhere(key=key, holder=holder):
             text = gettext("Dead letter %(id)s was not redriven: %(holder)s holds its key %(key)s.")
-            return text % {"id": id, "holder": holder, "key": formatting.showable(key[:MOST_OF_A_KEY])}
+            return text % {"id": id, "holder": holder, "key": formatting.showable(key[:MAX_KEY_CHARACTERS])}
         case LimitReached(key=key, to=to):
             text = ngettext(
                 "Dead letter %(id)s was not redriven: its key %(key)s has reached the limit of %(to)s running or "
@@ -75,11 +75,11 @@ def _why(id: int, refused: Entered) -> str:
                 "waiting jobs.",
                 to,
             )
-            return text % {"id": id, "to": formatting.number(to), "key": formatting.showable(key[:MOST_OF_A_KEY])}
+            return text % {"id": id, "to": formatting.number(to), "key": formatting.showable(key[:MAX_KEY_CHARACTERS])}
     return gettext("Dead letter %(id)s was not redriven.") % {"id": id}
 
 
-def _more_stay(number: int) -> str:
+def _more_rejections_message(number: int) -> str:
     text = ngettext(
         "%(number)s more dead letter was not redriven because of a held key or a concurrency limit.",
         "%(number)s more dead letters were not redriven because of a held key or a concurrency limit.",
@@ -88,21 +88,21 @@ def _more_stay(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _discard(ids: Sequence[int], seen: datetime | None) -> list[Done]:
+def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     done = frozenset(lifecycle.discard_dead(ids))
-    return [Done(done, gettext("Discarded."), _discarded), _gone(ids, done)]
+    return [ActionOutcome(done, gettext("Discarded."), _discarded_message), _missing_outcome(ids, done)]
 
 
-def _gone(ids: Sequence[int], done: frozenset[int]) -> Done:
-    return Done(frozenset(ids) - done, "", _left, messages.WARNING)
+def _missing_outcome(ids: Sequence[int], done: frozenset[int]) -> ActionOutcome:
+    return ActionOutcome(frozenset(ids) - done, "", _missing_message, messages.WARNING)
 
 
-def _redriven(number: int) -> str:
+def _redriven_message(number: int) -> str:
     text = ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", number)
     return text % {"number": formatting.number(number)}
 
 
-def _counted_before(number: int) -> str:
+def _already_counted_message(number: int) -> str:
     text = ngettext(
         "%(number)s redriven job was already counted as failed by a batch. It will not be counted again, and "
         "a finished batch will not be reopened.",
@@ -113,12 +113,12 @@ def _counted_before(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _discarded(number: int) -> str:
+def _discarded_message(number: int) -> str:
     text = ngettext("%(number)s dead letter was discarded.", "%(number)s dead letters were discarded.", number)
     return text % {"number": formatting.number(number)}
 
 
-def _left(number: int) -> str:
+def _missing_message(number: int) -> str:
     text = ngettext(
         "%(number)s dead letter had already been redriven or removed.",
         "%(number)s dead letters had already been redriven or removed.",
@@ -127,11 +127,11 @@ def _left(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-REDRIVE: Final = Decision(
+REDRIVE: Final = JobAction(
     name="redrive",
     permission="pgbus.redrive_dead_letter",
     label=_("Redrive"),
-    action=_("Redrive selected %(verbose_name_plural)s"),
+    menu_label=_("Redrive selected %(verbose_name_plural)s"),
     question=lambda n: (
         ngettext("Redrive %(number)s dead letter?", "Redrive %(number)s dead letters?", n)
         % {"number": formatting.number(n)}
@@ -150,11 +150,11 @@ REDRIVE: Final = Decision(
     carry_out=_redrive,
 )
 
-DISCARD: Final = Decision(
+DISCARD: Final = JobAction(
     name="discard",
     permission="pgbus.discard_dead_letter",
     label=_("Discard"),
-    action=_("Discard selected %(verbose_name_plural)s"),
+    menu_label=_("Discard selected %(verbose_name_plural)s"),
     question=lambda n: (
         ngettext("Discard %(number)s dead letter?", "Discard %(number)s dead letters?", n)
         % {"number": formatting.number(n)}
@@ -171,14 +171,14 @@ DISCARD: Final = Decision(
 )
 
 
-class DeadLetterAdmin(WorkAdmin):
+class DeadLetterAdmin(BaseJobAdmin):
     """The admin page for jobs that failed permanently."""
 
-    decisions = (REDRIVE, DISCARD)
+    job_actions = (REDRIVE, DISCARD)
     actions = (REDRIVE.as_action(), DISCARD.as_action())
-    may_hold = False
+    may_hold_locks = False
     reach = "died_at"
-    seen_by = "died_at"
+    arrival_field = "died_at"
     list_display = ("job", "task_path", "queue", "died", "why")
     list_filter = (field_filter("reason", _("reason")), EventsFilter, EventFilter, BatchFilter, QueueFilter)
     ordering = ("-died_at",)
@@ -237,8 +237,8 @@ class DeadLetterAdmin(WorkAdmin):
 
 
 def _reason(letter: DeadLetter) -> str:
-    said = {"reason": letter.get_reason_display()}
-    return gettext("This job will not be retried automatically: %(reason)s.") % said
+    summary = {"reason": letter.get_reason_display()}
+    return gettext("This job will not be retried automatically: %(reason)s.") % summary
 
 
 def last_errors(ids: Sequence[int]) -> dict[int, str]:

@@ -21,7 +21,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting
-from django_pgbus.admin.common.actions import DecidingAdmin
+from django_pgbus.admin.common.actions import JobActionAdmin
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.markup import shown_path, shown_topic
 from django_pgbus.admin.jobs import labels as job_labels
@@ -35,7 +35,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
 # Maps a task field to the fields that replace it for an event copy. A handler's return value is not stored.
-OF_EVENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
+EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
 
 
 def is_copy(row: Any) -> bool:
@@ -63,7 +63,7 @@ def copy_rows(
     rows = []
     for copy in copies:
         found = handlers[copy.task]
-        stands = standing(copy, situation)
+        status = standing(copy, situation)
         rows.append(
             {
                 "job": str(copy.id),
@@ -75,14 +75,14 @@ def copy_rows(
                 "queue": formatting.showable(copy.queue),
                 "event": str(copy.event_id),
                 "event_url": page.link(request, Subscription, q=copy.event_id),
-                "standing": stands,
+                "standing": status,
                 "due": _due(copy, found),
                 "error": "",
                 "published": gettext("%(age)s ago")
                 % {"age": formatting.between(copy.enqueued_at, situation.pauses.now)},
                 "ended": formatting.clock(copy.ended_at),
                 "ran_for": formatting.between(copy.started_at, copy.ended_at),
-                "decisions": _decisions(page, request, copy),
+                "decisions": _action_buttons(page, request, copy),
             }
         )
     return rows
@@ -95,19 +95,19 @@ def _due(copy: Copy, handler: Any) -> str:
     due = gettext("due %(time)s") % {"time": formatting.clock(copy.due_at)}
     if copy.reason != Delayed.Reason.RETRY:
         return due
-    told = {"attempt": event_payloads.nth_attempt(copy.attempts, handler), "due": due}
-    return gettext("%(attempt)s, %(due)s") % told
+    text_values = {"attempt": event_payloads.next_attempt_label(copy.attempts, handler), "due": due}
+    return gettext("%(attempt)s, %(due)s") % text_values
 
 
-def _decisions(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[dict[str, Any]]:
+def _action_buttons(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[dict[str, Any]]:
     try:
         other = page.admin_site.get_model_admin(TABLES[copy.place])
     except NotRegistered:
         return []
-    return other.buttons(request, copy.id, copy) if isinstance(other, DecidingAdmin) else []
+    return other.buttons(request, copy.id, copy) if isinstance(other, JobActionAdmin) else []
 
 
-class EventCopiesAdmin(DecidingAdmin):
+class EventCopiesAdmin(JobActionAdmin):
     """Add the event's fields to the detail page of a job that is an event copy."""
 
     def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
@@ -118,7 +118,12 @@ class EventCopiesAdmin(DecidingAdmin):
         others = [
             (
                 name,
-                {**facts, "fields": tuple(one for field in facts["fields"] for one in OF_EVENTS.get(field, (field,)))},
+                {
+                    **facts,
+                    "fields": tuple(
+                        one for field in facts["fields"] for one in EVENT_FIELD_REPLACEMENTS.get(field, (field,))
+                    ),
+                },
             )
             for name, facts in found[1:]
         ]

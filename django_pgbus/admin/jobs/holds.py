@@ -20,11 +20,11 @@ from django_pgbus.queues.models import Message
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
-MOST: Final = 20  # The maximum number of slots, and of keys, that are listed.
+MAX_LISTED_LOCKS: Final = 20  # The maximum number of slots, and of keys, that are listed.
 UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
 
-def held(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any]]:
+def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any]]:
     """Return rows for the locks that a job holds or waits for, limited to the kinds that the user may view."""
     user: Any = request.user
     rows: list[dict[str, Any]] = []
@@ -41,23 +41,23 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
     lease = Message.objects.filter(pk=OuterRef("message_id")).values("leased_until")
     slots = Slot.objects.using(database()).annotate(job_leased_until=Subquery(lease))
     mine = slots.filter(key=job.key).order_by("ordinal") if waits else slots.filter(message_id=job.pk)
-    found = list(mine[: MOST + 1])
-    for slot in found[:MOST]:
+    found = list(mine[: MAX_LISTED_LOCKS + 1])
+    for slot in found[:MAX_LISTED_LOCKS]:
         text = gettext("Slot %(number)s") % {"number": formatting.number(slot.ordinal)}
         yield {
             "what": text,
-            "key": formatting.showable(payloads.chosen_key(slot.key, job.constraints)),
+            "key": formatting.showable(payloads.key_display_name(slot.key, job.constraints)),
             "key_url": page.link(request, Semaphore, q=payloads.key_reference(slot.key, job.constraints)),
             "holder": str(slot.message_id) if waits else "",
             "holder_url": page.link(request, Message, "change", quote(slot.message_id)) if waits else "",
             "since": formatting.moment(slot.taken_at),
             "until": _until(slot, job.situation.pauses.now),
         }
-    if len(found) > MOST:
+    if len(found) > MAX_LISTED_LOCKS:
         yield {
             "what": _("and more"),
             "key_url": page.link(request, Semaphore, q=payloads.key_reference(job.key, job.constraints)),
-            "key": payloads.chosen_key(job.key, job.constraints),
+            "key": payloads.key_display_name(job.key, job.constraints),
         }
 
 
@@ -66,8 +66,8 @@ def _until(slot: Any, now: datetime) -> str:
     if slot.leased_until is None:
         return gettext("reserved until the job runs")
     if slot.job_leased_until is not None and slot.job_leased_until < now:
-        told = {"time": formatting.clock(slot.job_leased_until), "until": formatting.clock(slot.leased_until)}
-        return gettext("unresponsive since %(time)s, held until %(until)s") % told
+        text_values = {"time": formatting.clock(slot.job_leased_until), "until": formatting.clock(slot.leased_until)}
+        return gettext("unresponsive since %(time)s, held until %(until)s") % text_values
     return gettext("leased until %(time)s") % {"time": formatting.clock(slot.leased_until)}
 
 
@@ -75,8 +75,8 @@ def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str
     waits = isinstance(job, BlockedExecution) and job.waits_for == BlockedExecution.WaitsFor.KEY
     keys = UniquenessKey.objects.using(database())
     mine = keys.filter(key=job.key) if waits else keys.filter(message_id=job.pk).exclude(strategy=UNTIL_FINISHED)
-    for lock in mine.order_by("key")[:MOST]:
-        name = payloads.chosen_key(lock.key, job.constraints)
+    for lock in mine.order_by("key")[:MAX_LISTED_LOCKS]:
+        name = payloads.key_display_name(lock.key, job.constraints)
         if name == lock.key:
             name = formatting.showable(lock.name or lock.key)
         other = waits and lock.strategy != UNTIL_FINISHED

@@ -19,7 +19,7 @@ from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.stats import Job
 
-MOST_OF_A_KEY: Final = 60
+MAX_KEY_CHARACTERS: Final = 60
 
 
 def standing(job: Job, now: Situation, *, has_code: bool) -> Standing:
@@ -41,37 +41,39 @@ def ended(state: str, reason: str, attempts: int) -> Standing:
     return job_status.ended(state)
 
 
-def why(job: Job, stands: Standing, code: Any) -> str:
+def why(job: Job, status: Standing, code: Any) -> str:
     """Return a sentence that explains the job's current state."""
-    waits = job.place == stats.DELAYED and stands.kind is Kind.WAITING
+    waits = job.place == stats.DELAYED and status.kind is Kind.WAITING
     if waits and job.reason == Delayed.Reason.RETRY:
         return next_attempt(job, code)
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
-    if job.place == stats.PARKED and stands.kind is Kind.WAITING and job.due_at is None:
+    if job.place == stats.PARKED and status.kind is Kind.WAITING and job.due_at is None:
         return (
             gettext("Waiting for the uniqueness key")
             if job.waits_for == "key"
             else gettext("Parked for a slot of the key")
         )
-    if stands.reason is job_status.NO_CODE:  # Keep it short in the list; the detail page has the full text.
+    if status.reason is job_status.NO_CODE:  # Keep it short in the list; the detail page has the full text.
         return gettext("Its code cannot be imported. It may have been renamed or removed, or is not deployed here yet.")
-    return str(stands.reason)
+    return str(status.reason)
 
 
 def next_attempt(job: Any, code: Any) -> str:
     """Return the number and time of a retrying job's next attempt, with the maximum number of attempts."""
-    told = {
+    text_values = {
         "attempt": formatting.number(job.attempts + 1),
-        "most": formatting.number(most_attempts(code, of_event=of_event(job))),
+        "most": formatting.number(attempt_limit(code, of_event=of_event(job))),
         "time": formatting.clock(job.due_at),
     }
-    return gettext("Attempt %(attempt)s of %(most)s at %(time)s.") % told
+    return gettext("Attempt %(attempt)s of %(most)s at %(time)s.") % text_values
 
 
 def key(job: Job) -> str:
     """Return the shortened display name of the key that a parked job waits for."""
-    return formatting.shortened(payloads.chosen_key(job.key, job.constraints), MOST_OF_A_KEY) if job.key else ""
+    return (
+        formatting.shortened(payloads.key_display_name(job.key, job.constraints), MAX_KEY_CHARACTERS) if job.key else ""
+    )
 
 
 def error(job: Job) -> str:
@@ -84,12 +86,12 @@ def when(job: Job, now: datetime) -> tuple[str, str]:
     if job.place == stats.DELAYED or (job.place == stats.PARKED and job.due_at is not None and job.due_at > now):
         assert job.due_at is not None
         left = (job.due_at - now).total_seconds()
-        told = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
-        return told % {"age": formatting.age(abs(left))}, formatting.clock(job.due_at)
+        template = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
+        return template % {"age": formatting.age(abs(left))}, formatting.clock(job.due_at)
     if job.since is None:
         return "", ""
-    told = gettext("%(age)s ago") if job.place in {stats.DEAD, stats.DONE} else gettext("for %(age)s")
-    return told % {"age": formatting.between(job.since, now)}, formatting.clock(job.since)
+    template = gettext("%(age)s ago") if job.place in {stats.DEAD, stats.DONE} else gettext("for %(age)s")
+    return template % {"age": formatting.between(job.since, now)}, formatting.clock(job.since)
 
 
 def of_event(job: Any) -> bool:
@@ -102,7 +104,7 @@ def code_at(path: str, *, of_event: bool) -> Any:
     return handler_at(path) if of_event else task_at(path)
 
 
-def most_attempts(code: Any, *, of_event: bool) -> int:
+def attempt_limit(code: Any, *, of_event: bool) -> int:
     """Return the attempt limit of a task or handler. Use `MAX_ATTEMPTS` if it declares none or `code` is None."""
     declared = None
     if code is not None:

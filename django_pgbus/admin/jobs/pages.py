@@ -14,30 +14,30 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
 from django_pgbus.admin.common.filters import EventFilter, EventsFilter
-from django_pgbus.admin.common.lists import FarQueueFilter, QueueFilter, RunningFilter, field_filter
+from django_pgbus.admin.common.lists import QueueFilter, RunningFilter, UnindexedQueueFilter, field_filter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
-from django_pgbus.admin.jobs.base import BatchFilter, WorkAdmin
+from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Kind, Standing
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
 
-SOONEST: Final = _("Only the jobs that are due first in each queue were searched.")
-WORK: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
+DUE_FIRST_NOTICE: Final = _("Only the jobs that are due first in each queue were searched.")
+TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
 
 
 class MessageAdmin(AllJobsAdmin):
     """The admin page for ready and running jobs. Without a filter, it lists jobs in all states."""
 
-    decisions = (HAND_BACK, DISCARD)
+    job_actions = (HAND_BACK, DISCARD)
     actions = (HAND_BACK.as_action(), DISCARD.as_action())
     list_display = ("job", "task_path", "queue", "state", "so_long", "attempts")
     list_filter = (RunningFilter, EventsFilter, EventFilter, BatchFilter, QueueFilter)
     ordering = ("-id",)
     fieldsets = (
-        WORK,
+        TASK_FIELDSET,
         (_("Queue"), {"fields": ("queue", "priority", "in_line_since", "place", "enqueued")}),
         (
             pgettext_lazy("noun: the execution of a job", "Run"),
@@ -111,14 +111,14 @@ class MessageAdmin(AllJobsAdmin):
         return formatting.moment(obj.leased_until) or self.get_empty_value_display()
 
 
-class DelayedAdmin(WorkAdmin):
+class DelayedAdmin(BaseJobAdmin):
     """The admin page for jobs that are due at a later time, including retries."""
 
-    decisions = (RUN_NOW, DISCARD)
+    job_actions = (RUN_NOW, DISCARD)
     actions = (RUN_NOW.as_action(), DISCARD.as_action())
     list_display = ("job", "task_path", "queue", "state", "due", "attempts")
     list_filter = (
-        field_filter("reason", _("reason"), stats.soonest_ids, SOONEST),
+        field_filter("reason", _("reason"), stats.soonest_ids, DUE_FIRST_NOTICE),
         EventsFilter,
         EventFilter,
         BatchFilter,
@@ -126,7 +126,7 @@ class DelayedAdmin(WorkAdmin):
     )
     ordering = ("-id",)
     fieldsets = (
-        WORK,
+        TASK_FIELDSET,
         (_("Delay"), {"fields": ("due", "queue", "priority", "enqueued")}),
         (pgettext_lazy("noun: the execution of a job", "Run"), {"fields": ("attempts", "delivery")}),
     )
@@ -141,31 +141,31 @@ class DelayedAdmin(WorkAdmin):
 
     def standing(self, row: Any) -> Standing:
         """Return the status of a delayed job. For a retry, include the next attempt."""
-        stands = job_status.with_code(job_status.later(row, row.situation), has_code=row.found_task is not None)
-        if stands.kind is Kind.WAITING and row.reason == Delayed.Reason.RETRY:
-            return replace(stands, reason=f"{stands.reason} {job_labels.next_attempt(row, row.found_task)}")
-        return stands
+        status = job_status.with_code(job_status.later(row, row.situation), has_code=row.found_task is not None)
+        if status.kind is Kind.WAITING and row.reason == Delayed.Reason.RETRY:
+            return replace(status, reason=f"{status.reason} {job_labels.next_attempt(row, row.found_task)}")
+        return status
 
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:
         """Return the job's due time, both as a timestamp and relative to now."""
         left = (obj.due_at - obj.situation.pauses.now).total_seconds()
-        told = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
-        return f"{formatting.moment(obj.due_at)} ({told % {'age': formatting.age(abs(left))}})"
+        template = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
+        return f"{formatting.moment(obj.due_at)} ({template % {'age': formatting.age(abs(left))}})"
 
 
-class ArchivedAdmin(WorkAdmin):
+class ArchivedAdmin(BaseJobAdmin):
     """The admin page for finished jobs: succeeded, skipped or discarded."""
 
     heavy = ("payload", "errors", "constraints", "result")
-    may_hold = False
+    may_hold_locks = False
     reach = "finished_at"
     list_display = ("job", "task_path", "queue", "state", "ran_for", "attempts", "finished")
-    list_filter = (field_filter("outcome", _("outcome")), EventsFilter, EventFilter, BatchFilter, FarQueueFilter)
+    list_filter = (field_filter("outcome", _("outcome")), EventsFilter, EventFilter, BatchFilter, UnindexedQueueFilter)
     ordering = ("-finished_at",)
     sortable_by = ("job", "finished")
     fieldsets = (
-        WORK,
+        TASK_FIELDSET,
         (_("Outcome"), {"fields": ("result_text", "note_text", "finished", "ran_for")}),
         (
             pgettext_lazy("noun: the execution of a job", "Run"),

@@ -14,18 +14,18 @@ from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.lists import ChoiceFilter, FarQueueFilter, GivenFilter
+from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter, UnindexedQueueFilter
 from django_pgbus.admin.jobs.actions import DISCARD, RUN_NOW
-from django_pgbus.admin.jobs.base import BatchFilter, WorkAdmin
-from django_pgbus.admin.jobs.pages import WORK
+from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
+from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Standing
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction import secret_keys
 
-MOST_OF_A_KEY: Final = 60  # The length of a key in the change list.
-IN_LINE: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # The order of promotion.
+MAX_KEY_CHARACTERS: Final = 60  # The length of a key in the change list.
+PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # The order of promotion.
 
 
 class WaitsForFilter(ChoiceFilter):
@@ -39,7 +39,7 @@ class WaitsForFilter(ChoiceFilter):
         return [(value, capfirst(label)) for value, label in BlockedExecution.WaitsFor.choices]
 
 
-class KeyFilter(GivenFilter):
+class KeyFilter(LinkedValueFilter):
     """Show only the jobs that wait for one key. The locks page links to this filter."""
 
     title = _("key")
@@ -55,19 +55,19 @@ class KeyFilter(GivenFilter):
         return queryset.filter(waits_for__in=BlockedExecution.WaitsFor.values, key=secret_keys.resolve(value))
 
 
-class ParkedAdmin(WorkAdmin):
+class ParkedAdmin(BaseJobAdmin):
     """The admin page for jobs that wait for a slot or a uniqueness key."""
 
-    decisions = (RUN_NOW, DISCARD)
+    job_actions = (RUN_NOW, DISCARD)
     actions = (RUN_NOW.as_action(), DISCARD.as_action())
     heavy = ("payload", "errors")
     reach = "parked_at"
-    seen_by = "parked_at"
+    arrival_field = "parked_at"
     list_display = ("job", "task_path", "queue", "state", "key_start", "waited", "due")
-    list_filter = (WaitsForFilter, KeyFilter, BatchFilter, FarQueueFilter)
+    list_filter = (WaitsForFilter, KeyFilter, BatchFilter, UnindexedQueueFilter)
     sortable_by = ("job", "waited")
     fieldsets = (
-        WORK,
+        TASK_FIELDSET,
         (_("Parked"), {"fields": ("what", "key_text", "limited_by", "since", "due", "enqueued")}),
         (
             pgettext_lazy("noun: the execution of a job", "Run"),
@@ -87,7 +87,7 @@ class ParkedAdmin(WorkAdmin):
         """List the longest wait first. For a single key use promotion order, and for a batch list the newest first."""
         if "batch" in request.GET:
             return super().get_ordering(request)
-        return IN_LINE if {"key", "waits_for"} <= request.GET.keys() else ("parked_at",)
+        return PROMOTION_ORDER if {"key", "waits_for"} <= request.GET.keys() else ("parked_at",)
 
     def standing(self, row: Any) -> Standing:
         """Return the status of a parked job."""
@@ -108,18 +108,18 @@ class ParkedAdmin(WorkAdmin):
     @admin.display(description=_("key"))
     def key_start(self, obj: Any) -> SafeString:
         """Return the key, shortened to fit the list."""
-        return _code(formatting.shortened(payloads.chosen_key(obj.key, obj.constraints), MOST_OF_A_KEY))
+        return _code(formatting.shortened(payloads.key_display_name(obj.key, obj.constraints), MAX_KEY_CHARACTERS))
 
     @admin.display(description=_("key"))
     def key_text(self, obj: Any) -> SafeString:
         """Return the full key that the job waits for."""
-        return _code(payloads.chosen_key(obj.key, obj.constraints))
+        return _code(payloads.key_display_name(obj.key, obj.constraints))
 
     @admin.display(description=_("semaphore"))
     def limited_by(self, obj: Any) -> SafeString | str:
         """Return the concurrency key for which the job needs a slot."""
         return (
-            _code(payloads.chosen_key(obj.semaphore, obj.constraints))
+            _code(payloads.key_display_name(obj.semaphore, obj.constraints))
             if obj.semaphore
             else self.get_empty_value_display()
         )

@@ -10,13 +10,13 @@ from django.http import HttpRequest
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import TookTooLongError, bounded
+from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import stats
 
-QUICK: Final = 2_000  # If counting takes longer, the tabs are shown without counts.
+QUICK_TIMEOUT_MS: Final = 2_000  # If counting takes longer, the tabs are shown without counts.
 ALL: Final = "all"
 TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
     (ALL, _("All"), Message, {}),
@@ -33,9 +33,9 @@ TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
 def tabs(page: Any, request: HttpRequest, current: str) -> list[dict[str, Any]]:
     """Return the tabs that the user may view. `current` is the name of the active tab."""
     try:
-        with bounded(QUICK):
+        with bounded(QUICK_TIMEOUT_MS):
             counts = stats.counts()
-    except TookTooLongError:
+    except PageTimeoutError:
         counts = None
     found = [(name, label, page.link(request, model, **query)) for name, label, model, query in TABS]
     return [

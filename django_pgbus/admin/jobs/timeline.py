@@ -12,7 +12,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.payloads import Attempt
+from django_pgbus.admin.common.payloads import FailedAttempt
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics.job_status import Text
@@ -20,7 +20,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Step:
+class TimelineStep:
     """One past or upcoming step of a job. `kind` selects the colour, as it does for status labels."""
 
     at: datetime
@@ -29,7 +29,7 @@ class Step:
     kind: str = "quiet"
 
 
-def timeline(job: Any, attempts: Sequence[Attempt]) -> list[dict[str, Any]]:
+def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]]:
     """Return template rows for the job's steps in order, each with the time since the previous step."""
     now: datetime = job.situation.pauses.now
     known = sorted([*_past(job, attempts), *_present(job)], key=lambda step: step.at)
@@ -48,27 +48,27 @@ def timeline(job: Any, attempts: Sequence[Attempt]) -> list[dict[str, Any]]:
     return shown
 
 
-def _past(job: Any, attempts: Sequence[Attempt]) -> Iterator[Step]:
-    yield Step(at=job.enqueued_at, text=_("Published") if job_labels.of_event(job) else _("Enqueued"))
+def _past(job: Any, attempts: Sequence[FailedAttempt]) -> Iterator[TimelineStep]:
+    yield TimelineStep(at=job.enqueued_at, text=_("Published") if job_labels.of_event(job) else _("Enqueued"))
     for attempt in attempts:
-        if (failed_at := _alike(attempt.failed_at, job.enqueued_at)) is None:
+        if (failed_at := _match_awareness(attempt.failed_at, job.enqueued_at)) is None:
             continue
         number = "" if attempt.number is None else formatting.number(attempt.number)
         text = gettext("Attempt %(number)s failed") % {"number": number} if number else gettext("An attempt failed")
         took = formatting.between(attempt.started_at, attempt.failed_at)
-        said = payloads.last_line(attempt.exception, attempt.traceback)
+        summary = payloads.last_line(attempt.exception, attempt.traceback)
         worker = job.situation.name_of(attempt.worker) if attempt.worker else ""
         after = gettext("after %(age)s") % {"age": took} if took else ""
         on = gettext("on %(worker)s") % {"worker": formatting.showable(worker)} if worker else ""
-        told = " ".join(part for part in (after, on) if part)
-        detail = ": ".join(part for part in (told, said) if part)
-        yield Step(at=failed_at, text=text, detail=detail, kind="lost")
+        prefix = " ".join(part for part in (after, on) if part)
+        detail = ": ".join(part for part in (prefix, summary) if part)
+        yield TimelineStep(at=failed_at, text=text, detail=detail, kind="lost")
 
 
-def _present(job: Any) -> Iterator[Step]:
+def _present(job: Any) -> Iterator[TimelineStep]:
     """Yield the steps that led to the job's current state, and any known upcoming step."""
     if isinstance(job, Message):
-        yield from _in_line(job)
+        yield from _ready_or_running(job)
     elif isinstance(job, Delayed):
         yield from _delayed(job)
     elif isinstance(job, BlockedExecution):
@@ -77,38 +77,40 @@ def _present(job: Any) -> Iterator[Step]:
         yield from _finished(job)
     elif isinstance(job, DeadLetter):
         yield from _run(job)
-        yield Step(at=job.died_at, text=_("Became a dead letter"), detail=str(job.get_reason_display()), kind="lost")
+        yield TimelineStep(
+            at=job.died_at, text=_("Became a dead letter"), detail=str(job.get_reason_display()), kind="lost"
+        )
 
 
-def _in_line(job: Any) -> Iterator[Step]:
+def _ready_or_running(job: Any) -> Iterator[TimelineStep]:
     of_queue = gettext("in queue %(queue)s") % {"queue": formatting.showable(job.queue)}
-    yield Step(at=job.ready_at, text=_("Ready"), detail=of_queue, kind="ready")
+    yield TimelineStep(at=job.ready_at, text=_("Ready"), detail=of_queue, kind="ready")
     if job.leased_until is None:
         return
     if job.claimed_at is not None:
-        yield Step(at=job.claimed_at, text=_("Claimed"), detail=_on(job), kind="running")
+        yield TimelineStep(at=job.claimed_at, text=_("Claimed"), detail=_on_worker(job), kind="running")
     if job.leased_until < job.situation.pauses.now:
-        yield Step(at=job.leased_until, text=_("Lease expired: the worker stopped responding"), kind="lost")
+        yield TimelineStep(at=job.leased_until, text=_("Lease expired: the worker stopped responding"), kind="lost")
     else:
-        yield Step(at=job.leased_until, text=_("Lease expires unless renewed"), kind="running")
+        yield TimelineStep(at=job.leased_until, text=_("Lease expires unless renewed"), kind="running")
 
 
-def _delayed(job: Any) -> Iterator[Step]:
+def _delayed(job: Any) -> Iterator[TimelineStep]:
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
-        most = job_labels.most_attempts(job.found_task, of_event=job_labels.of_event(job))
-        told = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(most)}
-        detail = gettext("for attempt %(attempt)s of %(most)s") % told
-    yield Step(at=job.due_at, text=_("Due"), detail=detail, kind="waiting")
+        most = job_labels.attempt_limit(job.found_task, of_event=job_labels.of_event(job))
+        text_values = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(most)}
+        detail = gettext("for attempt %(attempt)s of %(most)s") % text_values
+    yield TimelineStep(at=job.due_at, text=_("Due"), detail=detail, kind="waiting")
 
 
-def _parked(job: Any) -> Iterator[Step]:
-    key = formatting.shortened(payloads.chosen_key(job.key, job.constraints), job_labels.MOST_OF_A_KEY)
-    yield Step(
+def _parked(job: Any) -> Iterator[TimelineStep]:
+    key = formatting.shortened(payloads.key_display_name(job.key, job.constraints), job_labels.MAX_KEY_CHARACTERS)
+    yield TimelineStep(
         at=job.parked_at, text=_("Parked"), detail=gettext("waiting for key %(key)s") % {"key": key}, kind="waiting"
     )
     if job.due_at is not None:
-        yield Step(
+        yield TimelineStep(
             at=job.due_at,
             text=_("Due"),
             detail=gettext("the job then tries to acquire its slot or key"),
@@ -116,26 +118,26 @@ def _parked(job: Any) -> Iterator[Step]:
         )
 
 
-def _finished(job: Any) -> Iterator[Step]:
+def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
     skipped = job.outcome == Archived.Outcome.SKIPPED
     note = str(event_payloads.why_skipped(job.note)) if skipped else formatting.showable(job.note)
     kind = "waiting" if job.outcome == Archived.Outcome.DISCARDED else "ready"
-    yield Step(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind=kind)
+    yield TimelineStep(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind=kind)
 
 
-def _run(job: Any) -> Iterator[Step]:
+def _run(job: Any) -> Iterator[TimelineStep]:
     if job.started_at is not None:
-        yield Step(at=job.started_at, text=_("Last run started"), detail=_on(job), kind="running")
+        yield TimelineStep(at=job.started_at, text=_("Last run started"), detail=_on_worker(job), kind="running")
 
 
-def _on(job: Any) -> str:
+def _on_worker(job: Any) -> str:
     """Return "on <worker name>", or "" if the job has no worker."""
     if not job.worker:
         return ""
     return gettext("on %(worker)s") % {"worker": formatting.showable(job.situation.name_of(job.worker))}
 
 
-def _alike(at: datetime | None, other: datetime) -> datetime | None:
+def _match_awareness(at: datetime | None, other: datetime) -> datetime | None:
     """Make `at` naive if `other` is, so that they can be compared. Database timestamps are naive without USE_TZ."""
     return at if at is None or is_aware(other) else make_naive(at)

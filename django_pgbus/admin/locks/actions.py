@@ -49,7 +49,7 @@ class Release(KeyDecision):
 
     def find(self, query: QueryDict) -> KeyStats | None:
         """Return the key's statistics if any of its slots is held."""
-        found = _limited(query)
+        found = _concurrency_key(query)
         return found if found and found.slots else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
@@ -94,19 +94,22 @@ class Release(KeyDecision):
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: Log) -> Iterator[Told]:
         """Release the slots and report the count. Running jobs that were not confirmed keep their slots."""
-        shown = _runs(form.get("running", ""))
-        kept = [run for run in _runs(",".join(found.leased)) if run not in shown]
+        shown = _parse_deliveries(form.get("running", ""))
+        kept = [run for run in _parse_deliveries(",".join(found.leased)) if run not in shown]
 
         def transition() -> int:
             with transaction.atomic(using=database()):
                 freed: int = concurrency.release(StoredKey(found.key), even_running=bool(shown), only=shown)
                 if freed:
-                    log(Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name), _released(freed))
+                    log(
+                        Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name),
+                        _released_message(freed),
+                    )
                 return freed
 
         freed = retrying(transition)
         if freed or not kept:
-            yield _released(freed), messages.SUCCESS if freed else messages.WARNING
+            yield _released_message(freed), messages.SUCCESS if freed else messages.WARNING
         if kept:
             text = ngettext(
                 "%(number)s running job was not covered by your confirmation and keeps its slot.",
@@ -126,7 +129,7 @@ class DiscardParked(KeyDecision):
 
     def find(self, query: QueryDict) -> KeyStats | None:
         """Return the key's statistics if any job is parked for it."""
-        found = _limited(query)
+        found = _concurrency_key(query)
         return found if found and found.parked else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
@@ -236,16 +239,16 @@ class DiscardLock(KeyDecision):
 RELEASE: Final = Release()
 DISCARD_PARKED: Final = DiscardParked()
 DISCARD_LOCK: Final = DiscardLock()
-KEY_DECISIONS: Final[tuple[KeyDecision, ...]] = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
+LOCK_ACTIONS: Final[tuple[KeyDecision, ...]] = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
 
 
-def _limited(query: QueryDict) -> KeyStats | None:
+def _concurrency_key(query: QueryDict) -> KeyStats | None:
     key = secret_keys.resolve(query.get("key", ""))
     found = None if why_unusable(key) else concurrency_stats.key(key)
     return found and key_names.masked_limits([found])[0]
 
 
-def _runs(text: str) -> frozenset[tuple[int, int]]:
+def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
     """Parse "id:delivery,..." into (job id, delivery number) pairs, and skip invalid items."""
     pairs = (part.partition(":") for part in text.split(","))
     return frozenset((int(id), int(delivery)) for id, _, delivery in pairs if parsed_id(id) and parsed_id(delivery))
@@ -257,6 +260,6 @@ def _time(text: str) -> str | None:
     return None if found is None else found.isoformat()
 
 
-def _released(number: int) -> str:
+def _released_message(number: int) -> str:
     text = ngettext("%(number)s slot was released.", "%(number)s slots were released.", number)
     return text % {"number": formatting.number(number)}

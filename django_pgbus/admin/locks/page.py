@@ -18,7 +18,7 @@ from django_pgbus.admin.common.object_pages import KeyDecidingAdmin
 from django_pgbus.admin.locks.actions import (
     DISCARD_LOCK,
     DISCARD_PARKED,
-    KEY_DECISIONS,
+    LOCK_ACTIONS,
     RELEASE,
 )
 from django_pgbus.batches.models import Batch
@@ -35,10 +35,10 @@ from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
 
-MOST_OF_A_KEY: Final = 120  # The length of a key in the tables. Confirmation pages show the whole key.
+MAX_KEY_CHARACTERS: Final = 120  # The length of a key in the tables. Confirmation pages show the whole key.
 VIEW_LIMITED: Final = "pgbus.view_semaphore"
 VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
-PLACES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
+HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
     "running": (Message, _("running")),
     "line": (Message, _("ready")),
     "delayed": (Delayed, _("delayed")),
@@ -51,7 +51,7 @@ PLACES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
 class LocksAdmin(KeyDecidingAdmin):
     """A single page for uniqueness keys and concurrency keys. Each section requires its own view permission."""
 
-    key_decisions = KEY_DECISIONS
+    key_decisions = LOCK_ACTIONS
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view at least one of the two sections."""
@@ -92,10 +92,10 @@ class LocksAdmin(KeyDecidingAdmin):
     def _unique_row(
         self, request: HttpRequest, lock: LockStats, waiting: Count, *, may_discard: bool
     ) -> dict[str, Any]:
-        model, place = PLACES[lock.place]
+        model, place = HOLDER_STATES[lock.place]
         reference = secret_keys.reference(lock.key, lock.name)
         return {
-            "key": formatting.shortened(lock.name or lock.key, MOST_OF_A_KEY),
+            "key": formatting.shortened(lock.name or lock.key, MAX_KEY_CHARACTERS),
             "strategy": _label(lock.strategy),
             "queue": formatting.showable(lock.queue),
             "job": lock.message,
@@ -155,7 +155,7 @@ class LocksAdmin(KeyDecidingAdmin):
         of_key = {"key": reference}
         more = key.slots.number - len(key.holders)
         return {
-            "key": formatting.shortened(key.name or key.key, MOST_OF_A_KEY),
+            "key": formatting.shortened(key.name or key.key, MAX_KEY_CHARACTERS),
             "slots": formatting.count(key.slots),
             "capacity": "?" if key.capacity is None else formatting.number(key.capacity),
             "at_limit": key.at_limit,
