@@ -47,7 +47,7 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
 
 
 def _rejection_outcomes(refused: Mapping[int, Entered]) -> Iterator[ActionOutcome]:
-    """Yield the reason for each of the first `MAX_REPORTED_REJECTIONS` dead letters that were not redriven, then a count of the rest."""
+    """Yield why each of the first few dead letters was not redriven, then one outcome that counts the rest."""
     named = sorted(refused)[:MAX_REPORTED_REJECTIONS]
     names = key_names.names_of(named)
     for id in named:
