@@ -144,7 +144,7 @@ def test_the_index_counts_the_parked_and_leads_to_them(places: Places, admin_cli
     rows.a_parked("u", waits_for="key", parked_at=rows.now() - timedelta(minutes=7))
     text = " ".join(admin_client.get(reverse("admin:app_list", args=["pgbus"])).content.decode().split())
     assert "<strong>2</strong> parked" in text
-    assert "oldest for 7 min" in text
+    assert "oldest: 7 min" in text
     assert f'href="{reverse(f"admin:pgbus_{MODEL}_changelist")}"' in text
 
 
