@@ -11,7 +11,7 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus.worker.config import ProcessPlan, parse_queues
-from django_pgbus.worker.process import Process
+from django_pgbus.worker.process import WorkerProcess
 from django_pgbus.worker.shutdown import Demands, Level
 
 
@@ -27,7 +27,7 @@ class InThread:
     def __init__(self, plan: ProcessPlan) -> None:
         self.asked = Demands()
         self.id = uuid.uuid4()
-        self.process = Process(plan, self.id, None, None, "test", self.asked)
+        self.process = WorkerProcess(plan, self.id, None, None, "test", self.asked)
         self.code: int | None = None
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()

@@ -1,14 +1,14 @@
 """
-What a worker is told: which queues with how many threads, when to stop, where its tables are.
+A worker's configuration, and the parsers for `--queues` and `--streams`.
 
-    default,mail: 10; critical: 5       two capsules; each has threads of its own
-    *                                   every queue of tasks, with the default number of threads
-    *, @*                               every queue of tasks and of events, taking turns
-    mail_*, *, !reports: 20             queues of one prefix first, then all others but one
+    default,mail: 10; critical: 5       two queue groups, each with its own threads
+    *                                   all task queues, with the default number of threads
+    *, @*                               all task queues and all event queues, taking turns
+    mail_*, *, !reports: 20             queues that start with mail_ first, then all others except reports
 
-A capsule looks into its queues in the order they are declared here; what one pattern matches takes turns, and so do `*`
-and `@*` where they stand side by side. A queue whose name begins with @ holds events: `*` does not match it. Capsules
-know nothing of each other: a queue that two of them match is served by both.
+A queue group claims from its queues in the order listed. Queues that match the same pattern take turns, and so do `*` and
+`@*` when they are adjacent. A queue whose name starts with @ holds events, and `*` does not match it. Queue groups are
+independent: if two of them match a queue, both serve it.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ from django_pgbus.queues.queue import check_name
 from django_pgbus.worker.django_setup import Project
 
 MAX_THREADS: Final = 1000
-LEAST: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
+MINIMUMS: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jobs": 1, "max_memory": 1, "max_age": 0.1}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Capsule:
-    """Threads of their own for the queues that match."""
+    """One `;`-separated part of `--queues`: queue patterns, and the number of threads dedicated to them."""
 
     queues: tuple[str, ...]
     threads: int
@@ -39,40 +39,40 @@ class Capsule:
 
     def __post_init__(self) -> None:
         if not self.queues:
-            raise ValueError("A capsule names no queue to work on; write '*' for every queue.")
+            raise ValueError("A queue group must name at least one queue. Use '*' for all task queues.")
         if not 1 <= self.threads <= MAX_THREADS:
-            raise ValueError(f"A capsule has 1 to {MAX_THREADS} threads, not {self.threads}.")
+            raise ValueError(f"A queue group must have 1 to {MAX_THREADS} threads, got {self.threads}.")
 
     def __str__(self) -> str:
         return f"{','.join([*self.queues, *(f'!{pattern}' for pattern in self.excluded)])}: {self.threads}"
 
-    def place(self, queue: str) -> int | None:
-        """Return where `queue` stands in the declared order, or None if this capsule leaves it alone."""
+    def rank(self, queue: str) -> int | None:
+        """Return the position of `queue` in this group's claim order, or None if the group does not serve it."""
         if any(_matches(pattern, queue) for pattern in self.excluded):
             return None
-        place = next((place for place, pattern in enumerate(self.queues) if _matches(pattern, queue)), None)
-        if place and {self.queues[place], self.queues[place - 1]} == {ANY, ANY_EVENT_QUEUE}:
-            return place - 1
-        return place
+        rank = next((rank for rank, pattern in enumerate(self.queues) if _matches(pattern, queue)), None)
+        if rank and {self.queues[rank], self.queues[rank - 1]} == {ANY, ANY_EVENT_QUEUE}:
+            return rank - 1
+        return rank
 
     def serves(self, queue: str) -> bool:
-        """Return whether this capsule works on `queue`."""
-        return self.place(queue) is not None
+        """Return whether this group serves `queue`."""
+        return self.rank(queue) is not None
 
     def choose(self, known: Iterable[str]) -> list[str]:
-        """Return the queues among `known` that this capsule works on, in declared order, then by name."""
-        places = ((self.place(queue), queue) for queue in set(known))
-        return [queue for _, queue in sorted((place, queue) for place, queue in places if place is not None)]
+        """Return the queues in `known` that this group serves, sorted by claim order and then by name."""
+        ranks = ((self.rank(queue), queue) for queue in set(known))
+        return [queue for _, queue in sorted((rank, queue) for rank, queue in ranks if rank is not None)]
 
     @property
     def names(self) -> list[str]:
-        """Return the queues named in full, which need not exist yet."""
+        """Return the queues that are named without a wildcard. They need not exist yet."""
         return [queue for queue in self.queues if not queue.endswith(ANY) and self.serves(queue)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessPlan:
-    """What one worker process does. Times in seconds, memory in bytes; it crosses a pipe, so all of it pickles."""
+    """The configuration of one worker process. Times are in seconds and memory is in bytes. It must be picklable."""
 
     capsules: tuple[Capsule, ...]
     database: str
@@ -87,37 +87,41 @@ class ProcessPlan:
     max_age: float | None = None
     log_level: int | None = None
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
-    declares: bool = True  # writes the subscriptions of its code when it starts
-    project: Project | None = None  # how to set up Django; None: from the settings module alone
+    declares: bool = True  # whether the process writes its event subscriptions at startup
+    project: Project | None = None  # how to set up Django; None uses only the settings module
 
     def __post_init__(self) -> None:
-        for name, low in LEAST.items():
+        for name, low in MINIMUMS.items():
             value = getattr(self, name)
             if value is not None and not low <= value < math.inf:
-                raise ValueError(f"{name.replace('_', ' ')} must be a number from {low:g} on, not {value!r}.")
+                raise ValueError(
+                    f"{name.replace('_', ' ')} must be a finite number of at least {low:g}, got {value!r}."
+                )
         if not self.capsules and not self.streams:
-            raise ValueError("A worker needs at least one queue; write '*' for every queue.")
+            raise ValueError("A worker needs at least one queue or stream. Use '*' for all task queues.")
         if self.burst and self.reload:
-            raise ValueError("A worker that ends when its queues are empty cannot reload: drop --burst or --reload.")
+            raise ValueError("--burst and --reload cannot be combined: drop --burst or --reload.")
         if self.beat > self.lease / 3 + 1e-9:
-            raise ValueError(f"A beat of {self.beat:g} s is more than a third of the lease ({self.lease:g} s).")
+            raise ValueError(
+                f"The heartbeat interval ({self.beat:g} s) must not be more than a third of the lease ({self.lease:g} s)."
+            )
 
     @property
     def threads(self) -> int:
-        """Return how many jobs this process runs at once."""
-        return sum(capsule.threads for capsule in self.capsules)
+        """Return the total number of job threads in this process."""
+        return sum(group.threads for group in self.capsules)
 
     @property
     def queues_text(self) -> str:
-        """Return the queues as a person would write them; `parse_queues` reads it back."""
-        return "; ".join(str(capsule) for capsule in self.capsules)
+        """Return the queue groups in the syntax of `--queues`, which `parse_queues` accepts."""
+        return "; ".join(str(group) for group in self.capsules)
 
     def follows(self, name: str) -> bool:
-        """Return whether this process handles the group `name`, which is STREAM/GROUP."""
+        """Return whether this process runs the consumer group `name`, given as STREAM/GROUP."""
         return any(fnmatchcase(name, pattern) for pattern in self.streams)
 
     def unmatched(self, names: Collection[str]) -> list[str]:
-        """Return the patterns of streams that match none of these groups, as a person writes them; `*` may match none."""
+        """Return the `--streams` patterns that match none of these consumer groups. A plain `*` is never returned."""
         return [
             pattern.removesuffix(f"/{ANY}")
             for pattern in self.streams
@@ -125,27 +129,27 @@ class ProcessPlan:
         ]
 
     def serves(self, queue: str) -> bool:
-        """Return whether any capsule works on `queue`."""
-        return any(capsule.serves(queue) for capsule in self.capsules)
+        """Return whether any queue group serves `queue`."""
+        return any(group.serves(queue) for group in self.capsules)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkerPlan:
-    """What one `runworker` does: N processes of one plan, and how people see it."""
+    """The configuration of one `runworker` command, which runs `processes` identical worker processes."""
 
     process: ProcessPlan
     name: str
     processes: int = 1
     health: tuple[str, int] | None = None  # host and port
-    from_command_line: bool = False  # running this program again with the same arguments leads to `runworker`
+    from_command_line: bool = False  # rerunning this program with the same arguments starts `runworker` again
 
     def __post_init__(self) -> None:
         if self.processes < 1:
-            raise ValueError(f"A worker has at least one process, not {self.processes}.")
+            raise ValueError(f"A worker needs at least one process, got {self.processes}.")
         if self.process.reload and self.processes > 1:
-            raise ValueError("A worker that reloads runs in one process: drop --processes or --reload.")
+            raise ValueError("--reload supports only one process: drop --processes or --reload.")
         if not 0 < len(self.name) < 64:
-            raise ValueError("The name of a worker has 1 to 63 characters.")
+            raise ValueError(f"A worker name must have 1 to 63 characters, got {len(self.name)}.")
 
 
 def make_plan(
@@ -168,25 +172,24 @@ def make_plan(
     log_level: int | None = None,
 ) -> WorkerPlan:
     """
-    Return a plan: what is given, and the settings for the rest. Raises ValueError with a sentence.
+    Build a worker's configuration from the arguments, with defaults from the settings. Raise ValueError if it is invalid.
 
-    `events` adds a group for all queues of events to those that `queues` names; with none named it is the only one. Where
-    queues are named, streams are followed only if `streams` names them too; and where only streams are named, no queue is
-    worked on.
+    `events` adds a queue group for all event queues. Without `queues`, that is the only queue group. A worker that is
+    given queues consumes streams only if `streams` is given too. A worker that is given only `streams` serves no queues.
     """
     settings = get_settings()
-    streams_alone = streams is not None and queues is None and not events
+    streams_only = streams is not None and queues is None and not events
     if events:
         queues = ANY_EVENT_QUEUE if queues is None else f"{queues}; {ANY_EVENT_QUEUE}"
     if streams is None:
         streams = settings.STREAMS if queues is None else ""
     elif not any(_names(streams)):
-        raise ValueError("--streams names no group; write ledger/totals, ledger, or '*'.")
+        raise ValueError("--streams must name at least one consumer group. Use STREAM/GROUP, STREAM or '*'.")
     if health is None and settings.HEALTH_PORT is not None:
         health = ("", settings.HEALTH_PORT)
     process = ProcessPlan(
         capsules=()
-        if streams_alone
+        if streams_only
         else parse_queues(
             settings.QUEUES if queues is None else queues,
             threads=settings.THREADS if threads is None else threads,
@@ -212,48 +215,48 @@ def make_plan(
 
 def parse_queues(text: str, *, threads: int, excluded: str = "") -> tuple[Capsule, ...]:
     """
-    Return the capsules that `text` declares; `excluded` is left out of each.
+    Parse a `--queues` value into queue groups. Raise ValueError if it is invalid.
 
-    `threads` is the number for capsules that name none. Raises ValueError with a sentence.
+    `threads` applies to groups without a thread count. The queues in `excluded` are excluded from every group.
     """
-    leave = tuple(_pattern(name) for name in _names(excluded))
+    always_excluded = tuple(_pattern(name) for name in _names(excluded))
     capsules = []
     for part in text.split(";"):
         if not part.strip():
             continue
         names, colon, number = part.partition(":")
         queues: list[str] = []
-        without = list(leave)
+        exclusions = list(always_excluded)
         for name in _names(names):
-            chosen = without if name.startswith("!") else queues
+            chosen = exclusions if name.startswith("!") else queues
             pattern = _pattern(name.removeprefix("!"))
             if pattern in chosen and chosen is queues:
-                raise ValueError(f"Queue {pattern!r} stands twice in {part.strip()!r}.")
+                raise ValueError(f"Queue {pattern!r} is listed twice in {part.strip()!r}.")
             chosen.append(pattern)
         if not queues:
-            raise ValueError(f"{part.strip()!r} names no queue to work on; write '*' for every queue.")
+            raise ValueError(f"Queue group {part.strip()!r} names no queue. Use '*' for all task queues.")
         capsules.append(
             Capsule(
                 queues=tuple(queues),
                 threads=_threads(number, part) if colon else threads,
-                excluded=tuple(dict.fromkeys(without)),
+                excluded=tuple(dict.fromkeys(exclusions)),
             )
         )
     if not capsules:
-        raise ValueError("No queue is named; write '*' for every queue.")
-    for capsule in capsules:
-        if any(all(_covers(out, pattern) for pattern in capsule.queues) for out in capsule.excluded):
-            raise ValueError(f"{str(capsule)!r} leaves out every queue it names.")
+        raise ValueError("Expected at least one queue name. Use '*' for all task queues.")
+    for group in capsules:
+        if any(all(_covers(exclusion, pattern) for pattern in group.queues) for exclusion in group.excluded):
+            raise ValueError(f"Queue group {str(group)!r} excludes every queue that it names.")
     return tuple(capsules)
 
 
 def parse_streams(text: str) -> tuple[str, ...]:
-    """Return patterns of STREAM/GROUP; a name alone is all groups of that stream. Raises ValueError with a sentence."""
+    """Parse a `--streams` value into STREAM/GROUP patterns, or raise ValueError. STREAM alone means all its groups."""
     patterns = []
     for name in _names(text):
         stream, slash, group = name.partition("/")
         if not stream or (slash and not group) or "/" in group:
-            raise ValueError(f"{name!r} is no group of a stream; write ledger/totals, or ledger for all its groups.")
+            raise ValueError(f"Invalid consumer group {name!r}: expected STREAM/GROUP, or STREAM for all its groups.")
         patterns.append(f"{stream}/{group or ANY}")
     return tuple(patterns)
 
@@ -264,18 +267,18 @@ def _names(text: str) -> Iterator[str]:
 
 def _pattern(name: str) -> str:
     if ANY in name[:-1]:
-        raise ValueError(f"{name!r} has a star in the middle; a star stands for the rest of a name, at its end.")
+        raise ValueError(f"Invalid queue pattern {name!r}: '*' is allowed only at the end.")
     if name.removeprefix(EVENT_QUEUE) != ANY:
         plain = check_name(name.removeprefix(EVENT_QUEUE).removesuffix(ANY))
         if plain.startswith(EVENT_QUEUE):
-            raise ValueError(f"{name!r} begins with more than one {EVENT_QUEUE}.")
+            raise ValueError(f"Invalid queue name {name!r}: it begins with more than one {EVENT_QUEUE}.")
     return name
 
 
 def _threads(number: str, part: str) -> int:
     digits = number.strip()
     if not (digits.isascii() and digits.isdigit()):
-        raise ValueError(f"{part.strip()!r}: after the colon stands a number of threads, not {digits!r}.")
+        raise ValueError(f"Invalid queue group {part.strip()!r}: expected a thread count after ':', got {digits!r}.")
     return int(digits)
 
 
@@ -285,10 +288,10 @@ def _matches(pattern: str, queue: str) -> bool:
     return queue.startswith(pattern[:-1]) if pattern.endswith(ANY) else queue == pattern
 
 
-def _covers(out: str, pattern: str) -> bool:
-    """Return whether `out` matches everything that `pattern` matches."""
+def _covers(exclusion: str, pattern: str) -> bool:
+    """Return whether `exclusion` matches every queue that `pattern` matches."""
     if pattern.endswith(ANY):
-        if out == ANY:
+        if exclusion == ANY:
             return not pattern.startswith(EVENT_QUEUE)
-        return out.endswith(ANY) and pattern[:-1].startswith(out[:-1])
-    return _matches(out, pattern)
+        return exclusion.endswith(ANY) and pattern[:-1].startswith(exclusion[:-1])
+    return _matches(exclusion, pattern)

@@ -1,9 +1,9 @@
 """
-A worker process: its loops, from start to end.
+A worker process: it starts the loops, connects them to each other and shuts them down.
 
-It ends when asked, when a burst finds nothing more, when it is to be recycled, or when a run does not stop at its
-hard limit. Whatever it holds then is settled, handed back by itself once it has stopped running, or left to the
-supervisor, which hands it back after this process is gone.
+The process exits when it is asked to, when `--burst` finds no more work, when it is due for recycling, or when a run does
+not stop at its hard limit. At shutdown it settles the jobs that have finished and requeues those that are not running.
+The supervisor requeues the rest after the process has exited.
 """
 
 from __future__ import annotations
@@ -36,39 +36,39 @@ from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.ipc.scoreboard import Board, places_for
 from django_pgbus.worker.loops.base import Loop
 from django_pgbus.worker.loops.completer import Completer
-from django_pgbus.worker.loops.deadlines import Deadlines
+from django_pgbus.worker.loops.deadlines import DeadlineLoop
 from django_pgbus.worker.loops.dispatcher import Dispatcher
-from django_pgbus.worker.loops.fetch import Consumer
-from django_pgbus.worker.loops.heartbeat import Heart
-from django_pgbus.worker.loops.listener import Listener
+from django_pgbus.worker.loops.fetch import FetchLoop
+from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
+from django_pgbus.worker.loops.listener import ListenLoop
 from django_pgbus.worker.loops.outage import Outage
 from django_pgbus.worker.loops.scheduler import Scheduler
-from django_pgbus.worker.loops.streams import Follower
-from django_pgbus.worker.pools.queue_group import Capsule
+from django_pgbus.worker.loops.streams import StreamLoop
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
 from django_pgbus.worker.shutdown import Demands, Level, demands
 from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
 
-CHECK: Final = 1.0  # seconds between looks at recycling
-BURST_CHECK: Final = 0.05
-FLUSH: Final = 5.0  # seconds for the last settlements
-DRAIN: Final = 2.0  # seconds for the consumer to have noticed; without a database it does not
+RECYCLE_CHECK_SECONDS: Final = 1.0
+BURST_CHECK_SECONDS: Final = 0.05
+FLUSH_TIMEOUT_SECONDS: Final = 5.0  # for writing the last outcomes
+DRAIN_TIMEOUT_SECONDS: Final = 2.0  # for the fetch loop to stop claiming, which it cannot confirm without a database
 
 
 def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, reports: Reports | None, name: str) -> int:
-    """Run until told to stop and return the exit code; see `endings.py`."""
-    asked = demands()
+    """Run a worker process and return its exit code. `supervisor/exit_codes.py` lists the codes."""
+    shutdown = demands()
     if reports is not None:
-        asked.install(supervised=True)
-    watch_supervisor(lambda: asked.ask(Level.DRAIN))
+        shutdown.install(supervised=True)
+    watch_supervisor(lambda: shutdown.ask(Level.DRAIN))
     handlers.autodiscover()
     schedules.autodiscover()
     schedules.registry.in_use_by_worker = True
-    return Process(plan, worker, supervisor, reports, name, asked, schedules.registry.definitions()).run()
+    return WorkerProcess(plan, worker, supervisor, reports, name, shutdown, schedules.registry.definitions()).run()
 
 
-class Process:
-    """The loops of one worker process, and its end."""
+class WorkerProcess:
+    """Owns the loops and queue groups of one worker process."""
 
     def __init__(
         self,
@@ -77,11 +77,11 @@ class Process:
         supervisor: uuid.UUID | None,
         reports: Reports | None,
         name: str,
-        asked: Demands,
+        shutdown: Demands,
         schedules_in_code: Sequence[Definition] = (),
     ) -> None:
         self._plan = plan
-        self._asked = asked
+        self._shutdown = shutdown
         self._supervised = reports is not None
         self._state = "running"
         self._began = time.monotonic()
@@ -90,77 +90,77 @@ class Process:
         self._held = Held()
         self._watch = Watch(reports.vitals if reports else None)
         self._reporter = Reporter(reports, self._held)
-        self._completer = Completer(self._held, self._reporter, self._after_settlement, plan.beat)
-        executor = Executor(worker=str(worker), watch=self._watch, armed=self._armed)
-        board = (reports and reports.board) or Board.private([declared.threads for declared in plan.capsules])
-        firsts = accumulate((places_for(declared.threads) for declared in plan.capsules), initial=0)
-        self._capsules = [
-            Capsule(
-                declared,
+        self._completer = Completer(self._held, self._reporter, self._on_settled, plan.beat)
+        executor = Executor(worker=str(worker), watch=self._watch, armed=self._wake_deadline_loop)
+        board = (reports and reports.board) or Board.private([spec.threads for spec in plan.capsules])
+        first_cells = accumulate((places_for(spec.threads) for spec in plan.capsules), initial=0)
+        self._groups = [
+            QueueGroup(
+                spec,
                 executor,
-                self._report,
+                self._on_outcome,
                 self._reporter.started,
-                self._roomier,
+                self._on_capacity,
                 f"{name}-{number}",
                 board,
                 first,
             )
-            for number, (declared, first) in enumerate(zip(plan.capsules, firsts, strict=False))
+            for number, (spec, first) in enumerate(zip(plan.capsules, first_cells, strict=False))
         ]
         board.open()
-        self._consumer = Consumer(
+        self._fetch_loop = FetchLoop(
             plan=plan,
             worker=worker,
             held=self._held,
-            capsules=self._capsules,
+            capsules=self._groups,
             reporter=self._reporter,
-            to_be_stopped=self._stop_run,
+            stop_run=self._stop_run,
             declare=self._declare if plan.declares else lambda: 0,
             completer_is_behind=self._completer.is_behind,
         )
-        self._follower = Follower(
+        self._stream_loop = StreamLoop(
             plan=plan,
             worker=worker,
             consumers=[found for found in consumers.values() if plan.follows(found.name)],
             watch=self._watch,
-            armed=self._armed,
-            told=self._after_settlement,
-            lost=self._armed,
+            on_deadline_set=self._wake_deadline_loop,
+            on_progress=self._on_settled,
+            on_lease_lost=self._wake_deadline_loop,
         )
         self._scheduler = Scheduler(plan, schedules_in_code)
-        self._listener = Listener(self._hear, self._catch_up)
-        self._heart = Heart(
+        self._listener = ListenLoop(self._on_notifications, self._catch_up)
+        self._heartbeat = HeartbeatLoop(
             plan=plan,
             worker=worker,
             supervisor=supervisor,
             name=name,
             held=self._held,
             status=self._status,
-            superseded=self._stop_run,
-            discarded=self._stop_run,
-            beaten=self._beaten,
-            elected=self._elected,
-            silent=self._claim_nothing,
-            renew_more=self._follower.renew,
-            give_up_more=self._follower.give_up_unconfirmed,
+            on_superseded=self._stop_run,
+            on_discarded=self._stop_run,
+            on_heartbeat=self._on_heartbeat,
+            on_elected=self._on_elected,
+            on_unresponsive=self._on_unresponsive,
+            renew_stream_leases=self._stream_loop.renew,
+            expire_stream_leases=self._stream_loop.expire_unconfirmed,
             on_schedules_seen=self._scheduler.table_has_rows,
-            streams=self._follower.names,
+            streams=self._stream_loop.names,
         )
-        self._deadlines = Deadlines(self._watch, self._run_is_stuck, self._heart.check)
-        self._dispatcher = Dispatcher(lambda: self._heart.is_dispatcher and self._heart.alive)
+        self._deadlines = DeadlineLoop(self._watch, self._on_stuck, self._heartbeat.check)
+        self._dispatcher = Dispatcher(lambda: self._heartbeat.is_dispatcher and self._heartbeat.alive)
         self._worked_at = 0.0
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
 
     def run(self) -> int:
-        """Work, then end; return the exit code."""
-        self._say_what_is_followed()
+        """Start the loops, wait for a reason to exit, shut down and return the exit code."""
+        self._report_consumer_groups()
         loops = (
             self._reporter,
-            self._heart,
+            self._heartbeat,
             self._completer,
-            self._consumer,
-            self._follower,
+            self._fetch_loop,
+            self._stream_loop,
             self._scheduler,
             self._listener,
             self._dispatcher,
@@ -170,29 +170,29 @@ class Process:
             loop.outage = self._outage
             self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
             self._threads[loop].start()
-        code = self._work()
-        return self._end(code)
+        code = self._wait_for_exit_reason()
+        return self._shut_down(code)
 
-    def _say_what_is_followed(self) -> None:
-        """Announce the groups that are followed, and what was asked for and matches none: else a typo follows nothing."""
-        if self._follower.names:
-            signals.groups_followed.send_robust(sender=type(self), groups=self._follower.names)
+    def _report_consumer_groups(self) -> None:
+        """Report this process's consumer groups, and each `--streams` pattern that matches none (a likely typo)."""
+        if self._stream_loop.names:
+            signals.groups_followed.send_robust(sender=type(self), groups=self._stream_loop.names)
         known = sorted(found.name for found in consumers.values())
         for pattern in self._plan.unmatched(known):
             signals.groups_unknown.send_robust(sender=type(self), pattern=pattern, known=known)
 
-    # --- while it works -------------------------------------------------------------------------------
+    # --- running ----------------------------------------------------------------------------------------
 
-    def _work(self) -> int:
-        """Wait for a reason to end and return the exit code it leads to."""
+    def _wait_for_exit_reason(self) -> int:
+        """Block until the process should exit, and return the exit code."""
         while True:
-            level = self._asked.wait(BURST_CHECK if self._plan.burst else CHECK)
+            level = self._shutdown.wait(BURST_CHECK_SECONDS if self._plan.burst else RECYCLE_CHECK_SECONDS)
             if self._stuck is not None:
                 return HARD_TIMEOUT
             if level > Level.RUN:
                 return DONE
             if self._plan.burst and self._nothing_left():
-                return SOME_FAILED if self._completer.failed + self._follower.failed else DONE
+                return SOME_FAILED if self._completer.failed + self._stream_loop.failed else DONE
             if reason := reason_to_recycle(
                 self._plan,
                 jobs=self._completer.done,
@@ -204,133 +204,138 @@ class Process:
                 return RECYCLE
 
     def _nothing_left(self) -> bool:
-        """Return whether line and streams were both seen empty since the last work: each may have filled the other."""
-        if not (self._consumer.idle and self._follower.idle and not self._held and self._completer.idle):
+        """Return whether the queues and the streams were both seen empty after the last work. Each can feed the other."""
+        if not (self._fetch_loop.idle and self._stream_loop.idle and not self._held and self._completer.idle):
             return False
         if (fired_at := self._scheduler.burst_done_at) is None:
             return False
-        stale = [loop for loop in (self._consumer, self._follower) if loop.empty_at < max(self._worked_at, fired_at)]
+        stale = [
+            loop for loop in (self._fetch_loop, self._stream_loop) if loop.empty_at < max(self._worked_at, fired_at)
+        ]
         for loop in stale:
             loop.catch_up()
         return not stale
 
-    # --- how it ends ----------------------------------------------------------------------------------
+    # --- shutting down ----------------------------------------------------------------------------------
 
-    def _end(self, code: int) -> int:
+    def _shut_down(self, code: int) -> int:
         self._state = "draining"
         self._scheduler.drain()
-        self._consumer.drain()
-        self._follower.drain()
+        self._fetch_loop.drain()
+        self._stream_loop.drain()
         if code == RECYCLE:
-            # There is no hurry, and a job that every replacement interrupts would never end.
-            while self._busy() and self._asked.level == Level.RUN and self._stuck is None:
-                self._asked.wait(0.2)
+            # Recycling waits without a time limit. Otherwise a long job could be interrupted by every recycling and never
+            # finish.
+            while self._busy() and self._shutdown.level == Level.RUN and self._stuck is None:
+                self._shutdown.wait(0.2)
             code = code if self._stuck is None else HARD_TIMEOUT
         grace_ends = time.monotonic() + (0.0 if code == HARD_TIMEOUT else self._plan.grace)
-        drained_by = time.monotonic() + DRAIN
-        while time.monotonic() < grace_ends and self._asked.level < Level.NOW:
-            # A claim may be under way, whose jobs are not held yet.
-            drained = self._consumer.drained and (self._follower.drained or self._follower.busy)
+        drained_by = time.monotonic() + DRAIN_TIMEOUT_SECONDS
+        while time.monotonic() < grace_ends and self._shutdown.level < Level.NOW:
+            # A claim may be in progress, and its jobs are not in `_held` yet.
+            drained = self._fetch_loop.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not drained and time.monotonic() < drained_by
             if not (self._busy() or claiming):
                 break
-            self._asked.wait(0.05 if self._busy() else 0.005)
+            self._shutdown.wait(0.05 if self._busy() else 0.005)
         if self._held and code != HARD_TIMEOUT:
             self._cancel_async()
-        self._completer.flush(time.monotonic() + FLUSH)
+        self._completer.flush(time.monotonic() + FLUSH_TIMEOUT_SECONDS)
         if code == HARD_TIMEOUT or (self._busy() and self._supervised):
-            self._leave_at_once(code if code == HARD_TIMEOUT else HELD_AT_STOP)
+            self._exit_immediately(code if code == HARD_TIMEOUT else HELD_AT_STOP)
         self._state = "stopping"
         for loop in reversed(self._threads):
             loop.stop()
         for thread in self._threads.values():
-            thread.join(FLUSH)
+            thread.join(FLUSH_TIMEOUT_SECONDS)
         return code
 
     def _busy(self) -> bool:
-        return bool(self._held) or bool(self._follower.busy)
+        return bool(self._held) or bool(self._stream_loop.busy)
 
     def _cancel_async(self) -> None:
-        """Cancel and await the coroutines, and hand back what has stopped running without an outcome."""
+        """Cancel the async jobs and wait for them. Jobs that stop without an outcome are requeued."""
         for delivery in self._held.all():
             delivery.hand_back = True
-        for capsule in self._capsules:
-            capsule.coroutines.cancel_all()
-        deadline = time.monotonic() + FLUSH
-        while any(c.coroutines.pending for c in self._capsules) and time.monotonic() < deadline:
-            self._asked.wait(0.02)
+        for group in self._groups:
+            group.coroutines.cancel_all()
+        deadline = time.monotonic() + FLUSH_TIMEOUT_SECONDS
+        while any(c.coroutines.pending for c in self._groups) and time.monotonic() < deadline:
+            self._shutdown.wait(0.02)
 
-    def _leave_at_once(self, code: int) -> None:
-        """End without waiting for threads that run jobs; the supervisor hands back what they held."""
+    def _exit_immediately(self, code: int) -> None:
+        """Exit without waiting for the threads that are running jobs. The supervisor requeues those jobs."""
         if self._stuck is not None:
             self._reporter.timed_out(self._stuck)
         self._reporter.leaving(code)
-        self._heart.stop()
-        self._threads[self._heart].join(1.0)
+        self._heartbeat.stop()
+        self._threads[self._heartbeat].join(1.0)
         if self._supervised:
             exit_now(code)
 
-    # --- what the loops tell each other ---------------------------------------------------------------
+    # --- callbacks between the loops --------------------------------------------------------------------
 
-    def _hear(self, notes: list[Any]) -> None:
-        streams = [note[1] for note in notes if note[0] == "stream"]
+    def _on_notifications(self, notifications: list[Any]) -> None:
+        streams = [notification[1] for notification in notifications if notification[0] == "stream"]
         if streams:
-            self._follower.hear(streams)
-        if any(note[0] == SCHEDULES_CHANGED for note in notes):
+            self._stream_loop.on_notifications(streams)
+        if any(notification[0] == SCHEDULES_CHANGED for notification in notifications):
             self._scheduler.schedules_changed()
-        if jobs := [note for note in notes if note[0] not in ("stream", SCHEDULES_CHANGED)]:
-            self._consumer.hear(jobs)
+        if jobs := [
+            notification for notification in notifications if notification[0] not in ("stream", SCHEDULES_CHANGED)
+        ]:
+            self._fetch_loop.on_notifications(jobs)
 
     def _catch_up(self) -> None:
-        self._consumer.catch_up()
-        self._follower.catch_up()
+        self._fetch_loop.catch_up()
+        self._stream_loop.catch_up()
 
     def _declare(self) -> int:
-        """Write the subscriptions of this code and return how many there are."""
+        """Write this code's event subscriptions and return how many there are."""
         count = subscriptions.declare_at_start()
         self._reporter.declared()
         return count
 
-    def _report(self, outcome: Outcome) -> None:
+    def _on_outcome(self, outcome: Outcome) -> None:
         if isinstance(outcome, PutOff):
-            self._consumer.due_in(outcome.delay)
+            self._fetch_loop.due_in(outcome.delay)
         self._completer.put(outcome)
 
-    def _after_settlement(self) -> None:
+    def _on_settled(self) -> None:
         self._worked_at = time.monotonic()
-        self._consumer.settled()
+        self._fetch_loop.on_settled()
         if self._plan.burst and not self._held:
-            self._consumer.catch_up()  # Its next look tells whether that was all.
+            self._fetch_loop.catch_up()  # The next poll shows whether any work is left.
         if self._plan.burst or self._state != "running":
-            self._asked.poke()
+            self._shutdown.poke()
 
-    def _roomier(self) -> None:
-        self._consumer.roomier()
+    def _on_capacity(self) -> None:
+        self._fetch_loop.on_capacity()
 
-    def _elected(self) -> None:
+    def _on_elected(self) -> None:
         self._dispatcher.wake()
 
-    def _armed(self) -> None:
+    def _wake_deadline_loop(self) -> None:
         self._deadlines.wake()
 
     def _stop_run(self, delivery: Delivery) -> None:
-        """Stop a run that was superseded or is to be discarded, where that can be done."""
-        for capsule in self._capsules:
-            capsule.coroutines.cancel(delivery)
+        """Interrupt a job that was superseded or discarded, if it can be interrupted."""
+        for group in self._groups:
+            group.coroutines.cancel(delivery)
         self._deadlines.wake()
 
-    def _run_is_stuck(self, held: Leased) -> None:
+    def _on_stuck(self, held: Leased) -> None:
         self._stuck = held
-        self._asked.poke()
+        self._shutdown.poke()
 
-    def _claim_nothing(self) -> None:
-        self._consumer.may_claim = self._follower.may_claim = False
+    def _on_unresponsive(self) -> None:
+        self._fetch_loop.may_claim = self._stream_loop.may_claim = False
 
-    def _beaten(self, confirmed: bool) -> None:  # noqa: FBT001
-        if self._consumer.may_claim != confirmed:
-            self._consumer.may_claim = confirmed
-            self._consumer.wake()
-        self._follower.may_claim = confirmed
+    def _on_heartbeat(self, confirmed: bool) -> None:  # noqa: FBT001
+        if self._fetch_loop.may_claim != confirmed:
+            self._fetch_loop.may_claim = confirmed
+            self._fetch_loop.wake()
+        self._stream_loop.may_claim = confirmed
         self._reporter.state(
             **self._status(),
             done=self._completer.done,
@@ -341,8 +346,8 @@ class Process:
 
     def _status(self) -> dict[str, Any]:
         return {
-            "running": sum(capsule.running for capsule in self._capsules),
+            "running": sum(group.running for group in self._groups),
             "superseded": self._completer.superseded,
             "state": self._state,
-            "listening": self._listener.hears,
+            "listening": self._listener.is_receiving,
         }

@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.models import Archived, DeadLetter, Level, Worker
 from django_pgbus.queues import message, sweeps
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.loops.sweeps import SWEEPS, forget_silent_workers
+from django_pgbus.worker.loops.sweeps import SWEEPS, purge_unresponsive_workers
 from tests.line import COMMITTED, claim, claim_one, fail, give_up, put, state, succeed
 from tests.sessions import execute, sessions
 
@@ -122,7 +122,7 @@ def test_silent_workers_are_shown_for_an_hour_and_then_forgotten():
             "statement_timestamp() - make_interval(mins => %s))",
             [minutes, minutes],
         )
-    assert forget_silent_workers() == 1
+    assert purge_unresponsive_workers() == 1
     assert Worker.objects.get().pid == 59
 
 

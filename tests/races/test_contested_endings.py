@@ -42,7 +42,7 @@ def test_a_consumer_that_drains_asks_again(worker):  # noqa: F811
     with sessions() as caller:
         caller.open()
         caller.do(lifecycle.discard, [spared])
-        w.consumer.drain()
+        w.loop.drain()
         assert w.step() < 1
         assert (state(spared), state(other)) == ("running", "ready")
         caller.roll_back()
@@ -79,14 +79,14 @@ def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_la
 
 def test_a_worker_whose_results_cannot_be_written_stops_claiming_and_goes_on_afterwards(monkeypatch):
     """Else it runs the whole backlog, holds every outcome, and all of it runs again if it dies."""
-    monkeypatch.setattr(completer, "BEHIND", 20)
+    monkeypatch.setattr(completer, "MAX_PENDING_OUTCOMES", 20)
     put()
     with sessions() as caller:
         caller.open()
         caller.sql("LOCK TABLE pgbus_archive")
         with a_worker(threads=2, poll=60.0) as running:
             try:
-                consumer = running.process._consumer
+                consumer = running.process._fetch_loop
                 until(lambda: running.process._completer._busy)
                 ids = put(2000)
                 consumer.catch_up()
@@ -94,7 +94,7 @@ def test_a_worker_whose_results_cannot_be_written_stops_claiming_and_goes_on_aft
                 rounds, work = [], consumer.work
                 monkeypatch.setattr(consumer, "work", lambda: (work(), rounds.append(None))[0])
                 held = len(running.process._held)
-                until(lambda: (consumer.roomier(), len(rounds) > 20)[1])
+                until(lambda: (consumer.on_capacity(), len(rounds) > 20)[1])
                 assert len(running.process._held) <= held < len(ids)
             finally:
                 caller.commit()

@@ -77,7 +77,7 @@ def test_a_session_that_is_lost_while_one_is_asked_for_again_loses_none_of_the_o
         publish_held(person, "contested.a", "first")
         publish_held(person, "contested.b", "second")
         with a_worker("@contested_a: 1; @contested_b: 1") as worker:
-            until(lambda: len(worker.process._consumer._contested) == 2)
+            until(lambda: len(worker.process._fetch_loop._contended) == 2)
             until(
                 lambda: execute(
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbus consumer' "
@@ -96,7 +96,7 @@ def test_suspects_that_were_contested_run_one_at_a_time():
         execute("UPDATE pgbus_messages SET suspect = true")
         execute("INSERT INTO pgbus_levels (queue, priority, suspect) VALUES ('@contested_slow', 0, true)")
         with a_worker("@contested_slow") as worker:
-            until(lambda: worker.process._consumer._contested)
+            until(lambda: worker.process._fetch_loop._contended)
             person.roll_back()
             until(lambda: len(ran) == 3)
     assert at_once == [1, 1, 1]
@@ -107,11 +107,11 @@ def test_what_is_contested_goes_back_when_its_queue_is_paused():
         person.open()
         publish_held(person, "contested.a", "first")
         with a_worker("@contested_a") as worker:
-            until(lambda: worker.process._consumer._contested)
+            until(lambda: worker.process._fetch_loop._contended)
             lifecycle.pause_queue("@contested_a")
             until(lambda: Message.objects.get().leased_until is None)
             person.roll_back()
-            assert not worker.process._consumer._contested
+            assert not worker.process._fetch_loop._contended
     assert (ran, Message.objects.get().attempts) == ([], 0)
 
 
@@ -121,7 +121,7 @@ def test_what_is_contested_takes_the_room_it_will_need():
         for _ in range(6):
             publish_held(person, "contested.a", "first")
         with a_worker("@contested_a: 2") as worker:
-            until(lambda: len(worker.process._consumer._contested) == 2)
+            until(lambda: len(worker.process._fetch_loop._contended) == 2)
             assert Message.objects.filter(leased_until__isnull=False).count() == 2
             person.roll_back()
             until(lambda: len(ran) == 6)
@@ -146,7 +146,7 @@ def test_what_was_picked_up_when_a_receiver_exits_goes_back():
 
 
 def test_a_worker_that_cannot_declare_works_and_tries_again(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.loops.fetch.DECLARE_AGAIN", 0.3)
+    monkeypatch.setattr("django_pgbus.worker.loops.fetch.DECLARE_RETRY_SECONDS", 0.3)
     execute("UPDATE pgbus_subscriptions SET declared_at = declared_at - interval '1 hour'")
     with sessions() as person:
         person.open()

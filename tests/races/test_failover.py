@@ -259,7 +259,7 @@ def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
     w = worker("*")
     w.settle()
     lost = w.shelf.take_back()
-    for floor in w.consumer._line.floors.values():
+    for floor in w.loop._claimer.floors.values():
         floor.base = floor.floor = max(delivery.position for delivery in lost)
     lose_everything_from(min(lost, key=lambda delivery: delivery.id))
     change_server()
@@ -277,7 +277,7 @@ def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
 def test_a_consumer_writes_its_subscriptions_again_only_if_they_were_lost(worker, lost):  # noqa: F811
     Subscription.objects.all().delete()
     w = worker()
-    w.consumer._declare = lambda: eventful.declare() or 2
+    w.loop._declare = lambda: eventful.declare() or 2
     w.settle()
     if lost:
         Subscription.objects.all().delete()

@@ -88,7 +88,7 @@ def completer():
         completer.settle, completer.step_there = settle, lambda: session.do(completer.step)
 
         def counted():
-            completer._counter.hurries = True
+            completer._counter.flush_requested = True
             session.do(completer.step)
             runs = overall(Window.HOUR)
             return {name: number for name in NUMBERS if (number := getattr(runs, name))}

@@ -12,7 +12,7 @@ from django.db import OperationalError, transaction
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.loops.fetch import Consumer
+from django_pgbus.worker.loops.fetch import FetchLoop
 from tests import jobs
 from tests.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
 from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
@@ -39,7 +39,7 @@ def test_what_may_not_run_never_reaches_the_buffer(worker):  # noqa: F811
 
 def nothing_goes_back(monkeypatch):
     """if what failed at the pick-up is forgotten"""
-    monkeypatch.setattr(Consumer, "_hand_back", lambda self, deliveries: None)
+    monkeypatch.setattr(FetchLoop, "_requeue", lambda self, deliveries: None)
 
 
 @pytest.mark.parametrize("when", ["before the commit", "after it, and the reply was lost"])

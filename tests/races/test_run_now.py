@@ -57,7 +57,7 @@ def test_a_worker_asleep_is_told(monkeypatch):
     monkeypatch.setattr(wake, "wakes_for_delay", lambda seconds: seconds < 60)
     id = later()
     with a_worker(poll=30.0) as worker:
-        until(lambda: worker.process._consumer._line.floors)
+        until(lambda: worker.process._fetch_loop._claimer.floors)
         lifecycle.run_now([id])
         until(lambda: state(id) == "succeeded")
 

@@ -93,12 +93,12 @@ def test_a_follower_refuses_it_until_it_is_repaired(happens):
     append(stream, 3)
     with followed(consumer) as worker:
         worker.steps(2)
-        assert REPAIR in worker.lane.refused
+        assert REPAIR in worker.runner.refused
         before = cursor()[:2]
         assert before[0] == 2
         assert groups.repair("ledger", "totals") == before
         worker.steps(3)
-        assert worker.lane.refused is None
+        assert worker.runner.refused is None
         worker.until_handled(max(3, stream.head()))
     assert cursor()[0] == stream.head()
 
@@ -158,11 +158,11 @@ def test_a_cursor_beyond_the_log_says_to_rewind():
     append(stream, 2)
     with followed(consumer) as worker:
         worker.steps(2)
-        assert "claimed up to 5" in worker.lane.refused
-        assert "Rewind it to 2 or less." in worker.lane.refused
+        assert "claimed up to 5" in worker.runner.refused
+        assert "Rewind it to 2 or less." in worker.runner.refused
         groups.rewind("ledger", "totals", 0)
         worker.steps(3)
-        assert worker.lane.refused is None
+        assert worker.runner.refused is None
         worker.until_handled(2)
 
 
@@ -215,7 +215,7 @@ def test_a_log_that_the_proof_does_not_hold_for_is_refused(damage: Callable[[str
     groups.repair("ledger", "totals")  # ALTER SEQUENCE has begun another epoch, which comes first
     with followed(consumer) as worker:
         worker.steps(3)
-        assert expected in worker.lane.refused
+        assert expected in worker.runner.refused
     assert cursor()[0] == 0
 
 

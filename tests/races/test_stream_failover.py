@@ -61,14 +61,14 @@ def test_a_follower_waits_for_a_position_that_only_the_old_server_had_settled(lo
     stream = a_stream()
     with followed(a_group(takes)) as worker, sessions() as late:
         worker.steps()
-        fence = worker.lane.fence
+        fence = worker.runner.fence
         fence.head = fence.settled = fence.passable = 2
         fail_over(monkeypatch)
         late.open()
         late.do(append, stream)
         append(stream)
         if not looks_first:
-            worker.lane.hungry = True
+            worker.runner.may_have_work = True
             worker.session.do(worker.follower.step)
         worker.steps(3)
         late.commit()
@@ -91,7 +91,7 @@ def test_a_follower_forgets_its_proof_when_the_log_goes_back():
     stream = a_stream()
     with followed(a_group(takes)) as worker:
         worker.steps()
-        fence = worker.lane.fence
+        fence = worker.runner.fence
         fence.head = fence.settled = fence.passable = 100
         append(stream)
         worker.until_handled(1)

@@ -15,7 +15,7 @@ from django_pgbus import Stream
 from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.log_statement import log_table
-from django_pgbus.worker.loops.streams import Follower
+from django_pgbus.worker.loops.streams import StreamLoop
 from tests.line import COMMITTED
 from tests.races.guards import fails_if
 from tests.sessions import execute, sessions, until
@@ -106,13 +106,13 @@ def test_a_look_takes_no_transaction_id(log: Callable[[Stream], None]):
 
 def claims_whatever_it_sees(monkeypatch):
     """if a group claims without having seen that there is something"""
-    note = Follower._note
+    note = StreamLoop._apply_probe
 
-    def noted(self, lane, row, now):
-        note(self, lane, row, now)
-        lane.hungry = True
+    def noted(self, runner, row, now):
+        note(self, runner, row, now)
+        runner.may_have_work = True
 
-    monkeypatch.setattr(Follower, "_note", noted)
+    monkeypatch.setattr(StreamLoop, "_apply_probe", noted)
 
 
 @pytest.mark.parametrize("options", [{}, {"route_to": "mail"}], ids=["", "routes"])
@@ -128,7 +128,7 @@ def test_an_idle_follower_takes_no_transaction_id(log, options):
     with followed(consumer) as worker:
         worker.until_handled(stream.head())
         worker.steps(3)
-        worker.follower._next_roll = float("inf")
+        worker.follower._next_progress_write = float("inf")
         assert ids_taken(worker.steps) == 0
     assert cursor()[0] == stream.head()
 
@@ -199,7 +199,7 @@ class Lost:
 
 def looks_for_no_claim(monkeypatch):
     """if nobody looks for the range of a claim that was not answered"""
-    monkeypatch.setattr(Follower, "_find_lost_claim", lambda self, lane: None)
+    monkeypatch.setattr(StreamLoop, "_find_lost_claim", lambda self, runner: None)
 
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["", "with a key"])
@@ -215,7 +215,7 @@ def test_a_claim_whose_answer_was_lost(keyed):
         worker.fails()
         assert open_ranges() == [(0, 5)]
         worker.steps(1)
-        assert worker.lane.held() or not open_ranges()  # it may be done by now
+        assert worker.runner.held() or not open_ranges()  # it may be done by now
         worker.until_handled(5)
     assert seen == [1, 2, 3, 4, 5]
 
@@ -253,7 +253,7 @@ def test_a_commit_whose_answer_was_lost(at):
         patch.setattr(leases, "commit", Lost(leases.commit, at=at))
         patch.setattr("django_pgbus.signals.range_lost.send_robust", lambda **kwargs: lost.append(kwargs))
         worker.steps(1)
-        until(lambda: worker.lane.ended)
+        until(lambda: worker.runner.ended)
         worker.fails()
         worker.until_handled(5)
     assert seen == [1, 2, 3, 4, 5]
@@ -274,7 +274,7 @@ def test_a_range_that_is_freed_by_a_claim_whose_answer_was_lost():
     with pytest.MonkeyPatch.context() as patch, followed(consumer) as worker:
         patch.setattr("django_pgbus.signals.range_lost.send_robust", lambda **kwargs: lost.append(kwargs))
         worker.steps(1)
-        until(lambda: worker.lane.ended)
+        until(lambda: worker.runner.ended)
         stream.append({})
         patch.setattr(leases, "claim", Lost(leases.claim))
         worker.fails()
@@ -293,15 +293,15 @@ def test_a_range_that_another_has_taken_over_is_not_committed_by_the_first():
     with pytest.MonkeyPatch.context() as patch, followed(consumer) as worker:
         patch.setattr("django_pgbus.signals.range_lost.send_robust", lambda **kwargs: lost.append(kwargs["high"]))
         worker.steps(1)
-        until(lambda: worker.lane.ended)
+        until(lambda: worker.runner.ended)
         execute("UPDATE pgbus_stream_leases SET until = statement_timestamp() - interval '1 s'")
-        group = worker.lane.group
+        group = worker.runner.group
         assert group is not None
         mine = leases.reclaim(group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4())
         worker.steps(2)
         assert lost == [5]
         assert execute("SELECT token FROM pgbus_stream_leases") == [(mine.token,)]
-        assert worker.lane.held() == []
+        assert worker.runner.held() == []
 
 
 def test_a_beat_stops_what_was_taken_over():
@@ -309,8 +309,8 @@ def test_a_beat_stops_what_was_taken_over():
     consumer = a_group(takes)
     with followed(consumer) as worker:
         worker.steps(1)
-        (held,) = worker.lane.held()
-        until(lambda: worker.lane.ended)
+        (held,) = worker.runner.held()
+        until(lambda: worker.runner.ended)
         execute("UPDATE pgbus_stream_leases SET token = gen_random_uuid()")
         worker.session.do(worker.follower.renew)
         assert held.superseded

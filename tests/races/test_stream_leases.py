@@ -103,10 +103,10 @@ def test_the_follower_starts_the_clock_of_a_single_entry(monkeypatch):
     a_stream(entries=1)
     jobs = []
     with followed(a_group(fails_first, backoff=at_once)) as worker:
-        put = worker.lane.put
-        monkeypatch.setattr(worker.lane, "put", lambda job: (jobs.append(job), put(job)))
+        put = worker.runner.put
+        monkeypatch.setattr(worker.runner, "put", lambda job: (jobs.append(job), put(job)))
         until(lambda: worker.steps() or seen)
-    whole, single = (job.what for job in jobs)
+    whole, single = (job.lease for job in jobs)
     assert single.lasts == whole.lasts < float("inf")
 
 

@@ -14,8 +14,8 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.worker.loops.group_runner import Lane
-from django_pgbus.worker.loops.streams import Follower
+from django_pgbus.worker.loops.group_runner import GroupRunner
+from django_pgbus.worker.loops.streams import StreamLoop
 from tests.running import a_plan
 from tests.sessions import Session, execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream
@@ -107,12 +107,12 @@ def lapse_ranges() -> None:
 class Followed:
     """A follower of one group, which does a round when it is told to; what was handled stands in `handled`."""
 
-    def __init__(self, session: Session, follower: Follower) -> None:
+    def __init__(self, session: Session, follower: StreamLoop) -> None:
         self.session, self.follower = session, follower
 
     @property
-    def lane(self) -> Lane:
-        return self.follower._lanes[0]
+    def runner(self) -> GroupRunner:
+        return self.follower._runners[0]
 
     def steps(self, times: int = 1) -> None:
         """Do so many rounds, each of which looks around."""
@@ -134,7 +134,7 @@ class Followed:
         def done() -> bool:
             self.steps()
             rows = execute("SELECT 1 FROM pgbus_stream_leases")
-            return self.lane.claimed >= upto and not rows and not self.lane.busy
+            return self.runner.claimed >= upto and not rows and not self.runner.busy
 
         until(done)
 
@@ -143,14 +143,14 @@ class Followed:
 def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
     """Yield a follower that somebody steps by hand."""
     with sessions() as session:
-        follower = Follower(
+        follower = StreamLoop(
             plan=a_plan(poll=60.0, **plan),
             worker=uuid.uuid4(),
             consumers=[consumer],
             watch=Watch(),
-            armed=lambda: None,
-            told=lambda: None,
-            lost=lambda: None,
+            on_deadline_set=lambda: None,
+            on_progress=lambda: None,
+            on_lease_lost=lambda: None,
         )
         session.do(connections.close_all)  # it opens one of its own
         followed = Followed(session, follower)
@@ -158,5 +158,5 @@ def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
             yield followed
         finally:
             follower.drain()
-            followed.lane.end()
+            followed.runner.end()
             session.do(follower.disconnect)

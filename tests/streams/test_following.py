@@ -934,10 +934,10 @@ def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
     def searched(*args, **kwargs):
         found = search(*args, **kwargs)
         positions.extend(alone.position for alone in found)
-        monkeypatch.setattr(loop_streams, "SLOW_SEARCH", 0.0 if found else float("inf"))
+        monkeypatch.setattr(loop_streams, "SLOW_SEARCH_SECONDS", 0.0 if found else float("inf"))
         return found
 
-    monkeypatch.setattr(loop_streams, "SEARCH_RESTS", mock.MagicMock(__mul__=lambda self, took: seconds))
+    monkeypatch.setattr(loop_streams, "SEARCH_BACKOFF_FACTOR", mock.MagicMock(__mul__=lambda self, took: seconds))
     monkeypatch.setattr(retry_entries, "claim", searched)
     return positions
 
@@ -966,7 +966,7 @@ def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monke
 
 
 def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkeypatch):
-    entries = 2 * loop_streams.ALONE + 5
+    entries = 2 * loop_streams.MAX_RETRY_ENTRIES_PER_CLAIM + 5
     a_stream(entries=entries)
     done = failing_at_first(entries)
     after_a_find_the_search_rests(monkeypatch, 3600)
@@ -980,21 +980,21 @@ def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkey
     monkeypatch.setattr(retry_entries, "claim", searched)
     with a_worker(**FOLLOW):
         until(lambda: len(done) == entries)
-    assert began_at == [0, loop_streams.ALONE, 2 * loop_streams.ALONE]
+    assert began_at == [0, loop_streams.MAX_RETRY_ENTRIES_PER_CLAIM, 2 * loop_streams.MAX_RETRY_ENTRIES_PER_CLAIM]
 
 
 def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkeypatch):
     """The last search had found that all that is due waits for its key; that says nothing of what has failed since."""
     a_stream(entries=1)
     done = failing_at_first(1)
-    write = loop_streams.Follower._write
+    write = loop_streams.StreamLoop._write
 
-    def after_a_slow_search_in_vain(self, lane, ended):
-        lane.waits_for_keys, lane.searches_at = True, time.monotonic() + 0.5
-        write(self, lane, ended)
+    def after_a_slow_search_in_vain(self, runner, ended):
+        runner.waits_for_keys, runner.next_full_search = True, time.monotonic() + 0.5
+        write(self, runner, ended)
         self._next_look = 0.0
 
-    monkeypatch.setattr(loop_streams.Follower, "_write", after_a_slow_search_in_vain)
+    monkeypatch.setattr(loop_streams.StreamLoop, "_write", after_a_slow_search_in_vain)
     follow()
     assert done == [1]
 
@@ -1012,13 +1012,13 @@ def test_one_that_claims_nothing_keeps_no_notes(why):
     a_stream()
     a_group()
     with a_worker(streams=("*",) if why == "it drains" else ()) as worker:
-        idle = worker.process._follower
+        idle = worker.process._stream_loop
         if why == "it drains":
             idle.drain()
             until(lambda: idle.drained)
-        idle._notes.clear()
-        idle.hear([1] * 10)
-        assert not idle._notes
+        idle._notifications.clear()
+        idle.on_notifications([1] * 10)
+        assert not idle._notifications
 
 
 def test_a_dead_letter_lets_the_others_of_its_key_pass():
@@ -1226,10 +1226,12 @@ def test_a_burst_runs_what_it_has_routed_after_its_last_look_at_the_line(monkeyp
 
     routed(handler, route_to=lambda entry: line_was_empty.wait(PATIENCE) and "mail")
     with a_worker("@mail", streams=("*",), burst=True, poll=60.0) as worker:
-        consumer = worker.process._consumer
-        until(lambda: worker.process._listener.hears is not None and not consumer._notes and consumer.idle)
+        consumer = worker.process._fetch_loop
+        until(
+            lambda: worker.process._listener.is_receiving is not None and not consumer._notifications and consumer.idle
+        )
         line_was_empty.set()
-        until(lambda: worker.process._follower.catch_up() or worker.code is not None)
+        until(lambda: worker.process._stream_loop.catch_up() or worker.code is not None)
     assert numbers(seen) == [1]
 
 
@@ -1343,7 +1345,7 @@ def test_a_worker_that_is_asked_to_end_finishes_its_entry_and_hands_the_rest_bac
     a_group(handler, transactional=transactional)
     with a_worker(**FOLLOW) as worker:
         until(lambda: 3 in seen)
-        worker.process._follower.drain()
+        worker.process._stream_loop.drain()
         waits.clear()
     assert seen == [1, 2, 3]
     (lease,) = RangeLease.objects.all()
@@ -1402,27 +1404,27 @@ def searching(monkeypatch):
     now = [1000.0]
     monkeypatch.setattr(loop_streams, "time", mock.Mock(monotonic=lambda: now[0]))
     monkeypatch.setattr(retry_entries, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
-    calls = dict.fromkeys(["watch", "armed", "told", "lost"], mock.Mock())
-    one = loop_streams.Follower(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
+    calls = dict.fromkeys(["watch", "on_deadline_set", "on_progress", "on_lease_lost"], mock.Mock())
+    one = loop_streams.StreamLoop(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
     one._find_groups()
-    return one, one._lanes[0], now
+    return one, one._runners[0], now
 
 
 def test_a_search_that_has_waited_for_a_lock_does_not_rest_for_ten_times_as_long(searching):
-    one, lane, now = searching
-    one._claim_alone(lane)
-    assert 0 < lane.searches_at - now[0] <= loop_streams.LONGEST_SEARCH_REST
+    one, runner, now = searching
+    one._claim_retries(runner)
+    assert 0 < runner.next_full_search - now[0] <= loop_streams.MAX_SEARCH_BACKOFF_SECONDS
 
 
 def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searching):
     """Else a burst of several groups would end only if all of them searched in the same round."""
-    one, lane, _ = searching
-    one._claim_alone(lane)
-    one._claim_alone(lane)
-    assert lane.waits_for_keys
+    one, runner, _ = searching
+    one._claim_retries(runner)
+    one._claim_retries(runner)
+    assert runner.waits_for_keys
 
 
 def test_one_that_may_not_claim_does_not_ask_without_a_pause_for_what_is_due(searching):
-    one, lane, now = searching
-    one.may_claim, one._next_look, lane.due_at = False, now[0] + 1, 0.0
-    assert one._pause() == 1
+    one, runner, now = searching
+    one.may_claim, one._next_probe, runner.due_at = False, now[0] + 1, 0.0
+    assert one._seconds_until_work() == 1

@@ -129,8 +129,8 @@ def test_an_async_handler_is_cancelled_when_its_lease_is_lost():
         until(lambda: worker.steps() or seen)
         groups.rewind("ledger", "totals", 0)
         worker.follower.renew()
-        until(lambda: worker.lane.ended)
-        assert (seen, worker.lane.ended[0].handled.lost) == ([1], True)
+        until(lambda: worker.runner.ended)
+        assert (seen, worker.runner.ended[0].handled.lost) == ([1], True)
 
 
 async def hangs(entry):
@@ -141,10 +141,10 @@ def test_an_async_handler_past_its_hard_limit_is_stuck_until_it_ends():
     a_stream(entries=1)
     with followed(a_group(hangs, timeout=60)) as worker:
         until(lambda: worker.steps() or seen)
-        assert worker.lane._watch.interrupt(float("inf")) == worker.lane.held()
+        assert worker.runner._watch.interrupt(float("inf")) == worker.runner.held()
         gate.set()
-        until(lambda: worker.lane.ended)
-        assert worker.lane._watch.interrupt(float("inf")) == []
+        until(lambda: worker.runner.ended)
+        assert worker.runner._watch.interrupt(float("inf")) == []
 
 
 def fails_twice(entry):

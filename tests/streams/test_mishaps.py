@@ -16,7 +16,7 @@ from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import Failure
-from django_pgbus.worker.loops.streams import HUNT_PAUSE
+from django_pgbus.worker.loops.streams import FAST_POLL_PAUSE_SECONDS
 from tests.line import long_up  # noqa: F401
 from tests.races.test_ranges import Calm
 from tests.running import a_worker, run_burst
@@ -107,14 +107,14 @@ def test_a_hunt_that_ends_during_a_look_is_followed_by_another_look(monkeypatch)
 
         def outlasts_the_hunt(*args):
             rows = probe(*args)
-            worker.lane.hunt_until = worker.lane.hunt_until or time.monotonic()
+            worker.runner.fast_poll_until = worker.runner.fast_poll_until or time.monotonic()
             return rows
 
         monkeypatch.setattr(groups, "probe", outlasts_the_hunt)
         worker.follower.catch_up()
-        assert worker.session.do(worker.follower.step) <= HUNT_PAUSE
+        assert worker.session.do(worker.follower.step) <= FAST_POLL_PAUSE_SECONDS
         worker.follower.catch_up()
-        assert worker.session.do(worker.follower.step) > HUNT_PAUSE
+        assert worker.session.do(worker.follower.step) > FAST_POLL_PAUSE_SECONDS
 
 
 def test_a_group_that_is_paused_is_not_looked_at_for_each_note(monkeypatch):
@@ -128,7 +128,7 @@ def test_a_group_that_is_paused_is_not_looked_at_for_each_note(monkeypatch):
         worker.steps(2)
         looks.clear()
         for _ in range(10):
-            worker.follower.hear([stream.id()])
+            worker.follower.on_notifications([stream.id()])
             worker.session.do(worker.follower.step)
     assert looks == []
 
@@ -149,7 +149,7 @@ def test_groups_are_looked_for_again_at_once_when_the_connection_is_back(monkeyp
     with followed(consumer) as worker:
         worker.fails()
         worker.steps(1)
-        assert worker.lane.group is not None
+        assert worker.runner.group is not None
         worker.until_handled(3)
 
 
@@ -332,7 +332,7 @@ def test_what_is_handled_is_committed_also_while_nothing_may_be_claimed():
     consumer = a_group(takes)
     with followed(consumer) as worker:
         worker.steps(1)
-        until(lambda: worker.lane.ended)
+        until(lambda: worker.runner.ended)
         stream.append({})
         worker.follower.may_claim = False
         worker.steps(3)

@@ -9,7 +9,7 @@ from django_pgbus.worker.ipc.scoreboard import Board, places_for
 
 def write_and_wait(board: Board) -> None:
     board.open()
-    write = board.places(0, places_for(2))
+    write = board.writer(0, places_for(2))
     write(0, 41)
     write(1, 42)
     write(0, 0)

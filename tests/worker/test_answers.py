@@ -109,12 +109,12 @@ def test_time_in_which_the_process_was_paused_does_not_count(proxy, own, monkeyp
 
 
 def test_every_loop_replaces_a_silent_connection_and_no_job_runs_twice(proxy, monkeypatch):
-    monkeypatch.setattr(listener, "TEST_EVERY", 0.2)
+    monkeypatch.setattr(listener, "SELF_TEST_INTERVAL_SECONDS", 0.2)
     ran.clear()
     with a_worker(beat=0.5) as worker:
         parts = ("consumer", "completer", "heart", "dispatcher", "listen")
-        until(lambda: all(map(proxy.named, parts)) and worker.process._listener.hears)
-        loops = ("_consumer", "_heart", "_dispatcher", "_completer")
+        until(lambda: all(map(proxy.named, parts)) and worker.process._listener.is_receiving)
+        loops = ("_fetch_loop", "_heartbeat", "_dispatcher", "_completer")
         until(lambda: all(getattr(worker.process, name)._connection for name in loops))
         before = {name: getattr(worker.process, name)._connection for name in loops}
         heard_on = worker.process._listener._session._session
@@ -151,9 +151,9 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
 
 
 def test_a_loop_that_is_blocked_or_keeps_failing_says_so(proxy, monkeypatch):
-    monkeypatch.setattr(connected, "BLOCKED_AFTER", 0.2)
+    monkeypatch.setattr(connected, "BLOCKED_AFTER_SECONDS", 0.2)
     with a_worker(beat=0.5) as worker, sessions() as holder:
-        consumer = worker.process._consumer
+        consumer = worker.process._fetch_loop
         until(lambda: consumer.idle)
         holder.open()
         holder.sql("LOCK pgbus_levels")

@@ -39,17 +39,17 @@ def test_what_a_killed_process_wrote_can_still_be_read():
 def test_capsules_have_places_of_their_own():
     board = Board.private([2, 3])
     board.open()
-    board.places(0, places_for(2))(places_for(2) - 1, 7)
-    board.places(places_for(2), places_for(3))(0, 8)
+    board.writer(0, places_for(2))(places_for(2) - 1, 7)
+    board.writer(places_for(2), places_for(3))(0, 8)
     assert board.running() == {7, 8}
     with pytest.raises(AssertionError):
-        board.places(1, places_for(2) + places_for(3))
+        board.writer(1, places_for(2) + places_for(3))
 
 
 def test_a_board_that_is_not_complete_says_nothing():
     board = Board.private([1])
     board.open()
-    board.give_up()
+    board.disable()
     assert board.running() is None
 
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.worker.pools import queue_group as capsule_module
-from django_pgbus.worker.pools.queue_group import BUFFER_STALE, Capsule
+from django_pgbus.worker.pools import queue_group as queue_group_module
+from django_pgbus.worker.pools.queue_group import BUFFER_STALE_SECONDS, QueueGroup
 from tests.running import a_plan
 
 
@@ -47,44 +47,44 @@ class Delivery:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
-    monkeypatch.setattr(capsule_module, "time", clock)
+    monkeypatch.setattr(queue_group_module, "time", clock)
     return clock
 
 
 @pytest.fixture
-def capsule(clock: Clock) -> Any:
+def group(clock: Clock) -> Any:
     (declared,) = a_plan("default").capsules
-    capsule: Any = Capsule(declared, None, None, None, None, "stuck")  # type: ignore[arg-type]
-    capsule.threads = Stuck()
-    capsule._measured, capsule._average = True, 0.001
-    return capsule
+    group: Any = QueueGroup(declared, None, None, None, None, "stuck")  # type: ignore[arg-type]
+    group.threads = Stuck()
+    group._measured, group._average_seconds = True, 0.001
+    return group
 
 
-def fill(capsule: Any) -> int:
-    deliveries: list[Any] = [Delivery() for _ in range(capsule.room())]
+def fill(group: Any) -> int:
+    deliveries: list[Any] = [Delivery() for _ in range(group.capacity())]
     if deliveries:
-        capsule.put(deliveries)
+        group.put(deliveries)
     return len(deliveries)
 
 
-def test_what_nobody_starts_goes_back_and_is_hardly_fetched_again(capsule: Any, clock: Clock) -> None:
+def test_what_nobody_starts_goes_back_and_is_hardly_fetched_again(group: Any, clock: Clock) -> None:
     """Looked at every 2 ms for ten seconds, as the consumer does: it used to fetch it with every look for a while."""
     fetched = []
     for _ in range(5000):
-        capsule.stale()
-        if fill(capsule):
+        group.take_stale()
+        if fill(group):
             fetched.append(clock.now)
         clock.now += 0.002
     assert len(fetched) <= 3
-    assert min(after - before for before, after in itertools.pairwise(fetched)) >= BUFFER_STALE
+    assert min(after - before for before, after in itertools.pairwise(fetched)) >= BUFFER_STALE_SECONDS
 
 
-def test_what_was_just_put_there_has_its_time(capsule: Any, clock: Clock) -> None:
-    assert fill(capsule)
-    clock.now += BUFFER_STALE
-    assert capsule.stale()
-    capsule.put([Delivery()])
-    clock.now += BUFFER_STALE * 0.9
-    assert capsule.stale() == []
-    clock.now += BUFFER_STALE * 0.2
-    assert len(capsule.stale()) == 1
+def test_what_was_just_put_there_has_its_time(group: Any, clock: Clock) -> None:
+    assert fill(group)
+    clock.now += BUFFER_STALE_SECONDS
+    assert group.take_stale()
+    group.put([Delivery()])
+    clock.now += BUFFER_STALE_SECONDS * 0.9
+    assert group.take_stale() == []
+    clock.now += BUFFER_STALE_SECONDS * 0.2
+    assert len(group.take_stale()) == 1

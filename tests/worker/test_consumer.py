@@ -16,9 +16,14 @@ from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.loops import fetch as consumer_module
-from django_pgbus.worker.loops.fetch import HUNT_PAUSE, HUNT_PAUSE_AFTER_A_FIND, HUNT_PAUSE_AT_WORK, Consumer
-from django_pgbus.worker.pools.queue_group import Capsule
+from django_pgbus.worker.loops import fetch as fetch_module
+from django_pgbus.worker.loops.fetch import (
+    FAST_POLL_PAUSE_SECONDS,
+    PAUSE_AFTER_CLAIM_SECONDS,
+    PAUSE_WHILE_BUSY_SECONDS,
+    FetchLoop,
+)
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
 from tests.races.guards import patch_lifecycle
 from tests.running import a_plan
@@ -27,18 +32,18 @@ from tests.sessions import execute, sessions
 pytestmark = COMMITTED
 
 
-class Shelf(Capsule):
+class Shelf(QueueGroup):
     """A capsule whose jobs start when the test says so."""
 
-    def __init__(self, declared, size):
-        super().__init__(declared, None, None, None, None, "shelf")
+    def __init__(self, spec, size):
+        super().__init__(spec, None, None, None, None, "shelf")
         self.size = size
         self.buffer = []
         self.went_stale = []
         self.threads = self
         self.busy = 0
 
-    def room(self):
+    def capacity(self):
         return max(0, self.size - len(self.buffer))
 
     def put(self, deliveries):
@@ -48,12 +53,12 @@ class Shelf(Capsule):
         back, self.buffer = self.buffer, []
         return back
 
-    def stale(self):
+    def take_stale(self):
         back, self.went_stale = self.went_stale, []
         self.buffer = [delivery for delivery in self.buffer if delivery not in back]
         return back
 
-    def nudge(self):
+    def wake_if_stalled(self):
         return False
 
     @property
@@ -69,35 +74,35 @@ def worker():
 
         def make(queues="default", size=10, **options):
             plan = a_plan(queues, **{"poll": 0.05, **options})
-            shelves = [Shelf(declared, size) for declared in plan.capsules]
+            shelves = [Shelf(spec, size) for spec in plan.capsules]
             held, stopped = Held(), []
-            consumer = Consumer(
+            loop = FetchLoop(
                 plan=plan,
                 worker=uuid.uuid4(),
                 held=held,
                 capsules=shelves,
                 reporter=Reporter(None, held),
-                to_be_stopped=stopped.append,
+                stop_run=stopped.append,
             )
 
             def step():
-                return session.do(consumer.step)
+                return session.do(loop.step)
 
             def settle():
                 """Step until it would wait."""
-                consumer._next_poll = 0.0
+                loop._next_poll = 0.0
                 while step() == 0.0:
                     pass
 
             return SimpleNamespace(
-                consumer=consumer, shelves=shelves, shelf=shelves[0], held=held, step=step, settle=settle,
+                loop=loop, shelves=shelves, shelf=shelves[0], held=held, step=step, settle=settle,
                 stopped=stopped, session=session,
             )  # fmt: skip
 
         made = []
         yield lambda *args, **options: made.append(make(*args, **options)) or made[-1]
         for one in made:
-            session.do(one.consumer.disconnect)
+            session.do(one.loop.disconnect)
 
 
 def test_it_finds_what_nobody_announced(worker):
@@ -110,28 +115,28 @@ def test_it_finds_what_nobody_announced(worker):
 
 def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(worker, monkeypatch):
     """A commit that follows closely does not wake again: it would wait for the next poll."""
-    monkeypatch.setattr(consumer_module, "HUNT", 60.0)
+    monkeypatch.setattr(fetch_module, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     w.settle()
     put()
-    w.consumer.hear([["ready", "default", 0, False, 1]])
-    assert w.step() <= HUNT_PAUSE
+    w.loop.on_notifications([["ready", "default", 0, False, 1]])
+    assert w.step() <= FAST_POLL_PAUSE_SECONDS
     assert w.shelf.buffered == 1
     put()
-    assert w.step() == HUNT_PAUSE_AFTER_A_FIND
+    assert w.step() == PAUSE_AFTER_CLAIM_SECONDS
     assert w.shelf.buffered == 2
-    assert w.step() == HUNT_PAUSE
+    assert w.step() == FAST_POLL_PAUSE_SECONDS
     put()
     w.step()
     w.shelf.busy = 1
-    w.consumer._rested_at -= 1.0
-    assert w.step() == HUNT_PAUSE_AT_WORK
+    w.loop._idle_at -= 1.0
+    assert w.step() == PAUSE_WHILE_BUSY_SECONDS
     w.shelf.buffer[-1].ended = True
-    assert w.step() == HUNT_PAUSE, "a long job does not slow those that follow one another beside it"
+    assert w.step() == FAST_POLL_PAUSE_SECONDS, "a long job does not slow those that follow one another beside it"
 
 
 def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
-    monkeypatch.setattr(consumer_module, "LOOK_AGAIN", 60.0)
+    monkeypatch.setattr(fetch_module, "POLL_AFTER_MOVE_SECONDS", 60.0)
     execute(
         "INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) "
         "SELECT n, 'default', 't', '{}', now() FROM generate_series(1, 3500) AS n"
@@ -140,18 +145,18 @@ def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
     assert execute("SELECT count(*) FROM pgbus_delayed") == [(0,)]
 
 
-def test_a_hunt_ends_with_a_claim_however_late_the_consumer_comes_to_it(worker, monkeypatch):
+def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker, monkeypatch):
     """Who committed in the last pause has not woken, and would wait for the next poll."""
-    monkeypatch.setattr(consumer_module, "HUNT", 60.0)
+    monkeypatch.setattr(fetch_module, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     put()
     w.settle()
-    w.consumer.hear([["ready", "default", 0, False, 1]])
+    w.loop.on_notifications([["ready", "default", 0, False, 1]])
     w.step()
     w.step()
     put()
-    w.consumer._hunt_until = time.monotonic()
-    assert w.step() > HUNT_PAUSE_AT_WORK
+    w.loop._fast_poll_until = time.monotonic()
+    assert w.step() > PAUSE_WHILE_BUSY_SECONDS
     assert w.shelf.buffered == 2
 
 
@@ -160,7 +165,7 @@ def test_a_note_about_a_queue_unknown_so_far_does_not_overrule_its_pause(worker)
     queue.pause("fresh")
     w.settle()
     put(queue="fresh")
-    w.consumer.hear([["ready", "fresh", 0, False, 1]])
+    w.loop.on_notifications([["ready", "fresh", 0, False, 1]])
     w.settle()
     assert w.shelf.buffered == 0
 
@@ -170,7 +175,7 @@ def test_after_a_lost_connection_nothing_is_claimed_of_a_queue_that_was_paused_m
     w = worker()
     w.settle()
     succeed(*w.shelf.take_back())
-    w.session.do(w.consumer.disconnect)
+    w.session.do(w.loop.disconnect)
     queue.pause("default")
     put(3)
     while w.step() == 0.0:
@@ -183,13 +188,13 @@ def test_after_a_lost_connection_nothing_is_claimed_of_a_queue_that_was_paused_m
 
 def test_a_pause_is_heard_of_while_claims_find_more_and_more(worker, monkeypatch):
     """As in a full queue of short jobs, where room and messages never end."""
-    monkeypatch.setattr(consumer_module, "CLAIM_LIMIT", 1)
+    monkeypatch.setattr(fetch_module, "MAX_JOBS_PER_CLAIM", 1)
     put(9)
     w = worker(poll=60.0)
     while not w.shelf.buffered:
         assert w.step() == 0.0
     queue.pause("default")
-    w.consumer.hear([["queue", "default"]])
+    w.loop.on_notifications([["queue", "default"]])
     claimed = w.shelf.buffered
     w.step()
     assert w.shelf.buffered <= claimed
@@ -241,12 +246,12 @@ def test_draining_hands_back_the_buffers_even_when_the_first_try_fails(worker, m
         raise OperationalError("the connection is lost")
 
     patch_lifecycle(monkeypatch, "hand_back", lost)
-    w.consumer.drain()
+    w.loop.drain()
     with pytest.raises(OperationalError):
         w.step()
-    assert not w.consumer.drained
+    assert not w.loop.drained
     w.step()
-    assert w.consumer.drained
+    assert w.loop.drained
     assert len(w.held) == 0
     assert set(Message.objects.values_list("attempts", flat=True)) == {0}
 
@@ -275,7 +280,7 @@ def test_a_suspect_is_taken_alone_and_only_into_an_empty_buffer(worker):
     assert [d.level.suspect for d in w.shelf.buffer].count(True) == 1
 
 
-def test_the_suspects_of_one_capsule_do_not_wait_for_those_of_another(worker):
+def test_the_suspects_of_one_queue_group_do_not_wait_for_those_of_another(worker):
     """Both have had suspects before, so both have the level; only the second has one now."""
     suspects("first", "second")
     w = worker("first: 1; second: 1")
@@ -297,25 +302,25 @@ def test_it_is_idle_only_if_nothing_it_holds_can_enqueue_more(worker):
     w = worker(burst=True)
     w.settle()
     w.settle()
-    assert not w.consumer.idle
+    assert not w.loop.idle
     done = w.shelf.take_back()
     succeed(*done)
     w.held.drop(done)
-    assert not w.consumer.idle
+    assert not w.loop.idle
     w.settle()
-    assert w.consumer.idle
+    assert w.loop.idle
 
 
 def test_a_burst_is_not_over_by_a_poll_that_did_not_look(worker):
     w = worker(burst=True)
     w.settle()
-    assert w.consumer.idle
-    w.consumer.may_claim = False
+    assert w.loop.idle
+    w.loop.may_claim = False
     put()
-    w.consumer._line._next_look = float("inf")
-    w.consumer._next_poll = 0.0
+    w.loop._claimer._next_look = float("inf")
+    w.loop._next_poll = 0.0
     w.step()
-    assert not w.consumer.idle
+    assert not w.loop.idle
 
 
 def test_a_burst_is_not_over_while_a_claim_has_no_answer(worker, monkeypatch):
@@ -333,7 +338,7 @@ def test_a_burst_is_not_over_while_a_claim_has_no_answer(worker, monkeypatch):
         w.settle()
     w.settle()
     assert not w.held.all()
-    assert not w.consumer.idle
+    assert not w.loop.idle
 
 
 def test_where_polls_fail_claims_go_on(worker, monkeypatch):
@@ -346,9 +351,9 @@ def test_where_polls_fail_claims_go_on(worker, monkeypatch):
     def fails(*args):
         raise OperationalError("canceling statement due to lock timeout") from LockNotAvailable()
 
-    monkeypatch.setattr(w.consumer._line, "poll", fails)
-    w.consumer._may_find = True
-    w.consumer._next_poll = 0.0
+    monkeypatch.setattr(w.loop._claimer, "poll", fails)
+    w.loop._may_have_work = True
+    w.loop._next_poll = 0.0
     for _ in range(2):
         with pytest.raises(OperationalError):
             w.step()
@@ -382,7 +387,7 @@ def test_after_a_loss_it_beats_before_it_claims_and_stops_what_was_superseded(wo
     lapse(first.id)
     release(first.id)
     lifecycle.discard([second.id])
-    w.session.do(w.consumer.disconnect)
+    w.session.do(w.loop.disconnect)
     before = third.confirmed_at
     w.step()
     assert w.stopped == [first, second]
@@ -396,9 +401,9 @@ def test_a_reconnect_starts_again_from_floor_zero(worker):
     w.settle()
     succeed(*w.shelf.take_back())
     w.settle()
-    w.session.do(w.consumer.disconnect)
+    w.session.do(w.loop.disconnect)
     w.step()
-    assert {floor.base for floor in w.consumer._line.floors.values()} <= {0}
+    assert {floor.base for floor in w.loop._claimer.floors.values()} <= {0}
 
 
 def test_it_releases_lapsed_leases_of_others_and_takes_them_as_suspects(worker):
@@ -430,7 +435,7 @@ def test_a_burst_is_over_when_dead_letters_are_the_only_thing_left(worker):
     w = worker(burst=True)
     w.settle()
     w.settle()
-    assert w.consumer.idle
+    assert w.loop.idle
 
 
 def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(worker):
@@ -441,7 +446,7 @@ def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(wor
     (old,) = w.shelf.take_back()  # it runs
     lapse(old.id)
     release(old.id)
-    w.consumer.catch_up()
+    w.loop.catch_up()
     w.settle()
     (new,) = w.held.all()
     assert new.delivery > old.delivery
@@ -452,7 +457,7 @@ def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(wor
 @pytest.mark.parametrize("why", ["it follows streams only", "it drains"])
 def test_one_that_claims_nothing_keeps_no_notes(why, worker):
     w = worker()
-    w.consumer.drain() if why == "it drains" else w.shelves.clear()
-    w.consumer.hear([["ready", "default", 0, False, position] for position in range(10)])
+    w.loop.drain() if why == "it drains" else w.shelves.clear()
+    w.loop.on_notifications([["ready", "default", 0, False, position] for position in range(10)])
     w.step()
-    assert not w.consumer._notes
+    assert not w.loop._notifications

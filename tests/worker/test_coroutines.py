@@ -17,7 +17,7 @@ from django_pgbus.tasks.execution.executor import Executor, HandBack, Success
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.lifecycle import GaveUp, PutOff
 from django_pgbus.worker.pools.coroutines import CoroutinePool
-from django_pgbus.worker.pools.queue_group import Capsule
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.processes.harness import until
 from tests.running import a_plan
 
@@ -277,11 +277,11 @@ def test_an_async_run_that_ends_without_an_outcome_is_a_failed_attempt(monkeypat
     monkeypatch.setattr(Executor, "arun", arun)
     (declared,) = a_plan("default").capsules
     executor = Executor(worker="w", watch=Watch())
-    capsule = Capsule(declared, executor, reported.append, lambda delivery: None, lambda: None, "test")
+    group = QueueGroup(declared, executor, reported.append, lambda delivery: None, lambda: None, "test")
     job = own("three_attempts", '{"args": [], "kwargs": {}}')
     for name, value in state.items():
         setattr(job, name, value)
-    asyncio.run(capsule._arun(executor.prepare(job)))
+    asyncio.run(group._arun(executor.prepare(job)))
     assert [type(outcome) for outcome in reported] == [expected]
     assert job.ended
     assert announced == [("end of a run", RuntimeError)]

@@ -96,7 +96,7 @@ def test_time_in_the_buffer_is_waiting_too():
 
 def test_an_idle_worker_writes_nothing_and_one_that_runs_writes_soon():
     with a_worker(beat=0.05) as worker:
-        until(lambda: worker.process._consumer.idle)
+        until(lambda: worker.process._fetch_loop.idle)
         assert not RunCount.objects.exists()
         jobs.note.enqueue(1)
         until(RunCount.objects.exists)
@@ -186,7 +186,7 @@ def test_it_writes_a_second_after_a_pause_and_then_once_a_beat(clock):
     assert counter.write_if_due() == 1.0
     clock.now += 1.0
     counter.write_if_due()
-    assert (RunCount.objects.count(), counter.owes) == (1, False)
+    assert (RunCount.objects.count(), counter.has_unwritten) == (1, False)
     count_one(counter)
     assert counter.write_if_due() == 10.0
     clock.now += 9.5
@@ -194,20 +194,20 @@ def test_it_writes_a_second_after_a_pause_and_then_once_a_beat(clock):
     assert counter.write_if_due() == 0.5
     clock.now += 0.5
     counter.write_if_due()
-    assert (RunCount.objects.count(), counter.owes) == (2, False)
+    assert (RunCount.objects.count(), counter.has_unwritten) == (2, False)
 
 
 def test_in_a_hurry_it_writes_at_once_and_tries_once(clock, monkeypatch):
     counter = Counter(10.0)
     count_one(counter)
-    counter.hurries = True
+    counter.flush_requested = True
     with monkeypatch.context() as patched:
         patched.setattr(Tally, "write", no_such_table)
         counter.write_if_due()
-    assert (counter.hurries, counter.owes) == (False, True)
-    counter.hurries = True
+    assert (counter.flush_requested, counter.has_unwritten) == (False, True)
+    counter.flush_requested = True
     counter.write_if_due()
-    assert (counter.owes, overall(HOUR).succeeded) == (False, 1)
+    assert (counter.has_unwritten, overall(HOUR).succeeded) == (False, 1)
 
 
 def test_an_error_is_said_keeps_what_was_counted_and_is_tried_again_after_a_minute(clock, monkeypatch):
@@ -248,9 +248,9 @@ def settled(*deliveries):
     completer = Completer(mock.MagicMock(), mock.MagicMock(), lambda: None)
     for delivery in deliveries:
         completer.put(Success(delivery=delivery, result="null", ran_for=0.1, ended=0.0))
-    completer._counter.hurries = True
+    completer._counter.flush_requested = True
     while completer:
-        completer._first = 0.0
+        completer._collecting_since = 0.0
         completer.work()
 
 
@@ -263,7 +263,7 @@ def test_of_two_deliveries_of_a_message_that_end_together_one_has_succeeded():
 
 
 def test_a_process_that_ends_counts_all_its_batches(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.loops.completer.BATCH", 2)
+    monkeypatch.setattr("django_pgbus.worker.loops.completer.MAX_OUTCOMES_PER_WRITE", 2)
     for _ in range(3):
         put()
     settled(*claim())

@@ -79,7 +79,7 @@ def test_a_sweep_runs_once_there_is_a_row_of_its_kind(make, name):
 
 
 def test_each_sweep_is_of_something_that_is_asked_for():
-    assert {sweep.of for sweep in SWEEPS} == {None, *sql.IN_USE.row()._fields}
+    assert {sweep.needs for sweep in SWEEPS} == {None, *sql.IN_USE.row()._fields}
 
 
 def test_all_run_where_it_cannot_be_told_what_is_in_use(monkeypatch):

@@ -298,7 +298,7 @@ def test_what_a_repair_cannot_put_right_is_said(refusing: Claimer) -> None:
 @pytest.mark.parametrize(
     ("arguments", "reason"),
     [
-        (["--repair-cursor", "ledger"], "'ledger' is no group of a stream; write ledger/totals"),
+        (["--repair-cursor", "ledger"], "Invalid consumer group 'ledger': expected STREAM/GROUP"),
         (["--repair-cursor", "ledger/nobody"], "no stream 'ledger'|no group 'nobody'"),
         (["--force"], "--force belongs to --repair-cursor"),
     ],

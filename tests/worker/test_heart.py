@@ -14,7 +14,7 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
-from django_pgbus.worker.loops.heartbeat import Heart
+from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
 from tests.line import COMMITTED, LEASE, claim, hand_back, leased_for, long_up, put  # noqa: F401
 from tests.running import a_plan
 from tests.sessions import execute, sessions
@@ -33,16 +33,16 @@ def hearts():
         def make(**options):
             told = SimpleNamespace(superseded=[], discarded=[], beaten=[])
             held = Held()
-            heart = Heart(
+            heart = HeartbeatLoop(
                 plan=a_plan(**{"lease": LEASE, "beat": LEASE / 3, **options}),
                 worker=uuid.uuid4(),
                 supervisor=None,
                 name="w",
                 held=held,
                 status=lambda: STATUS,
-                superseded=told.superseded.append,
-                discarded=told.discarded.append,
-                beaten=told.beaten.append,
+                on_superseded=told.superseded.append,
+                on_discarded=told.discarded.append,
+                on_heartbeat=told.beaten.append,
             )
             made.append(heart)
             return SimpleNamespace(heart=heart, held=held, told=told, beat=lambda: session.do(heart.step))

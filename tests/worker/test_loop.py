@@ -111,10 +111,10 @@ def test_the_parts_of_a_process_say_it_once_together():
     try:
         for loop in (ann, bob, ann):
             loop.on_error(OperationalError("gone"))
-        ann._went_well()
+        ann._on_success()
         assert not back
-        bob._went_well()
-        ann._went_well()
+        bob._on_success()
+        ann._on_success()
     finally:
         signals.database_lost.disconnect(receiver)
         signals.database_back.disconnect(receiver_of_return)
@@ -128,7 +128,7 @@ def test_a_connection_that_was_lost_in_an_outage_that_is_over_is_no_second_one()
     bob.connected_since = time.monotonic()
     try:
         ann.on_error(OperationalError("gone"))
-        ann._went_well()
+        ann._on_success()
         bob.on_error(OperationalError("found out late"))
         assert len(lost) == 1
         bob.connected_since = float("inf")

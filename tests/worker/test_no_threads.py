@@ -13,9 +13,9 @@ import pytest
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.worker.loops.group_runner import Job, Lane
+from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.pools import threads
-from django_pgbus.worker.pools.queue_group import Capsule
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
 from tests.line import COMMITTED, claim_one, make_due, state
 from tests.running import a_worker
@@ -44,9 +44,9 @@ def test_a_sync_job_stays_in_the_buffer_and_it_is_said_once(monkeypatch):
     pool = threads.ThreadPool(1, lambda delivery: ran.set(), "scarce")
     with refused("scarce"):
         pool.put([SimpleNamespace(id=1)])
-        pool.nudge()
+        pool.wake_if_stalled()
     assert (pool.busy, pool.buffered, len(said)) == (0, 1, 1)
-    pool.nudge()
+    pool.wake_if_stalled()
     assert ran.wait(PATIENCE)
 
 
@@ -66,20 +66,20 @@ def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
 def test_a_capsule_without_its_loop_leaves_the_line_to_others():
     jobs.anote.enqueue(1)
     executor = Executor(worker="w", watch=Watch())
-    capsule = Capsule(SimpleNamespace(threads=2), executor, [].append, [].append, lambda: None, "scarce")
-    assert capsule.room()
+    group = QueueGroup(SimpleNamespace(threads=2), executor, [].append, [].append, lambda: None, "scarce")
+    assert group.capacity()
     with refused("-async"):
-        capsule._prepare(claim_one())
-    assert not capsule.room()
+        group._prepare(claim_one())
+    assert not group.capacity()
 
 
 def test_a_range_is_not_held_so_its_lease_lapses(monkeypatch):
     ended = threading.Event()
-    lane = Lane(SimpleNamespace(name="scarce"), Watch(), lambda: None, ended.set)
-    monkeypatch.setattr(lane, "_handle", lambda job: None)
+    runner = GroupRunner(SimpleNamespace(name="scarce"), Watch(), lambda: None, ended.set)
+    monkeypatch.setattr(runner, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
-        lane.put(Job(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
-    assert (lane.held(), lane.busy) == ([], False)
-    lane.put(Job(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
-    lane.end()
+        runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
+    assert (runner.held(), runner.busy) == ([], False)
+    runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
+    runner.end()
     assert ended.wait(PATIENCE)

@@ -107,7 +107,7 @@ def test_queues_of_events_are_meant_where_an_at_is_written_only(text, served):
 def test_tasks_and_events_take_turns_where_both_stars_stand_side_by_side(text, ranks):
     (capsule,) = parse_queues(text, threads=1)
 
-    assert {queue: capsule.place(queue) for queue in ranks} == ranks
+    assert {queue: capsule.rank(queue) for queue in ranks} == ranks
 
 
 def test_events_get_a_group_of_their_own_beside_the_queues_that_are_named():
@@ -148,28 +148,28 @@ def test_a_plan_reads_back_what_it_prints(text):
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("", "No queue is named"),
-        (" ; ", "No queue is named"),
+        ("", "at least one queue name"),
+        (" ; ", "at least one queue name"),
         (": 5", "names no queue"),
         ("!mail: 5", "names no queue"),
-        ("default: many", "a number of threads, not 'many'"),
-        ("default: -1", "a number of threads, not '-1'"),
-        ("default: 1.5", "a number of threads, not '1.5'"),
-        ("default:", "a number of threads, not ''"),
-        ("default: ٣", "a number of threads"),
-        ("default: 0", "1 to 1000 threads, not 0"),
-        ("default: 100000", "1 to 1000 threads, not 100000"),
-        ("a*b", "a star in the middle"),
-        ("**", "a star in the middle"),
-        ("a, b, a", "'a' stands twice"),
-        ("mail, !mail", "leaves out every queue"),
-        ("mail_in, mail_*, !mail*", "leaves out every queue"),
-        ("@mail, !@*", "leaves out every queue"),
-        ("@*, @mail, !@*", "leaves out every queue"),
-        ("@mail_*, !@mail*", "leaves out every queue"),
-        ("*, !@*, !*", "leaves out every queue"),
-        ("@*, @*", "stands twice"),
-        ("@*x", "a star in the middle"),
+        ("default: many", "a thread count after ':', got 'many'"),
+        ("default: -1", "a thread count after ':', got '-1'"),
+        ("default: 1.5", "a thread count after ':', got '1.5'"),
+        ("default:", "a thread count after ':', got ''"),
+        ("default: ٣", "a thread count"),
+        ("default: 0", "1 to 1000 threads, got 0"),
+        ("default: 100000", "1 to 1000 threads, got 100000"),
+        ("a*b", "allowed only at the end"),
+        ("**", "allowed only at the end"),
+        ("a, b, a", "'a' is listed twice"),
+        ("mail, !mail", "excludes every queue"),
+        ("mail_in, mail_*, !mail*", "excludes every queue"),
+        ("@mail, !@*", "excludes every queue"),
+        ("@*, @mail, !@*", "excludes every queue"),
+        ("@mail_*, !@mail*", "excludes every queue"),
+        ("*, !@*, !*", "excludes every queue"),
+        ("@*, @*", "is listed twice"),
+        ("@*x", "allowed only at the end"),
         ("@: 3", "is empty"),
         ("@@mail", "more than one @"),
         ("x" * 201, "longer than 200 characters"),
@@ -186,10 +186,10 @@ def test_what_cannot_be_meant_is_refused_with_a_sentence(text, sentence):
     [
         ({"beat": 11.0}, "more than a third of the lease"),
         ({"burst": True, "reload": True}, "drop --burst or --reload"),
-        ({"grace": -1.0}, "grace must be a number from 0 on"),
-        ({"grace": math.nan}, "grace must be a number from 0 on"),
-        ({"poll": math.inf}, "poll must be a number"),
-        ({"max_jobs": 0}, "max jobs must be a number from 1 on"),
+        ({"grace": -1.0}, "grace must be a finite number of at least 0"),
+        ({"grace": math.nan}, "grace must be a finite number of at least 0"),
+        ({"poll": math.inf}, "poll must be a finite number"),
+        ({"max_jobs": 0}, "max jobs must be a finite number of at least 1"),
         ({"capsules": ()}, "at least one queue"),
     ],
 )
@@ -207,7 +207,7 @@ def test_a_worker_reloads_in_one_process_only():
 
 @pytest.mark.parametrize("text", ["", " ", ","])
 def test_no_group_at_all_is_no_way_to_name_groups(text):
-    with pytest.raises(ValueError, match=r"--streams names no group; write ledger/totals, ledger, or '\*'\."):
+    with pytest.raises(ValueError, match=r"--streams must name at least one consumer group"):
         make_plan(streams=text)
 
 

@@ -112,7 +112,7 @@ def test_a_secret_quoted_by_an_exception_is_masked():
 def test_a_thread_that_has_gone_idle_says_so_when_it_counts_as_busy_no_more():
     """Whoever is told of an end while the thread still counts finds no room, and would not be told again."""
     told = []
-    pool = ThreadPool(1, lambda delivery: None, "rests", rested=lambda: told.append(pool.busy))
+    pool = ThreadPool(1, lambda delivery: None, "rests", on_idle=lambda: told.append(pool.busy))
     pool.put([SimpleNamespace(id=1)])
     until(lambda: told)
     assert told == [0]
@@ -131,7 +131,7 @@ def test_a_thread_outlives_a_run_that_raises_and_says_so():
 
     signals.loop_failed.connect(hear)
     try:
-        pool = ThreadPool(1, run, "goes on", running=lambda number, id: board.append(id))
+        pool = ThreadPool(1, run, "goes on", set_running=lambda number, id: board.append(id))
         pool.put([SimpleNamespace(id=1), SimpleNamespace(id=2)])
         until(lambda: len(board) == 4)
     finally:

@@ -23,7 +23,7 @@ from django_pgbus.streams import logs
 from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.executor import Executor, HandBack, Superseded
 from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.worker.pools.queue_group import Capsule
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.line import COMMITTED
 from tests.running import a_plan, a_worker
 from tests.sessions import PATIENCE, execute, until
@@ -172,19 +172,19 @@ def worker():
         job = delivery()
         job.task, job.payload = function.module_path, f'{{"args": ["{what}", "{name}"], "kwargs": {{}}}}'
         names[job] = name
-        capsule.put([job])
+        group.put([job])
         return job
 
     executor = Executor(worker="w", watch=watch)
-    capsule = Capsule(a_plan(threads=2).capsules[0], executor, report, lambda job: None, lambda: None, "test")
+    group = QueueGroup(a_plan(threads=2).capsules[0], executor, report, lambda job: None, lambda: None, "test")
     with ThreadPoolExecutor(1) as observer:
         observer.submit(connections.close_all).result(PATIENCE)
-        yield SimpleNamespace(start=start, watch=watch, ended=ended, coroutines=capsule.coroutines)
-        until(lambda: [end(name) for name in names.values()] and capsule.empty)
+        yield SimpleNamespace(start=start, watch=watch, ended=ended, coroutines=group.coroutines)
+        until(lambda: [end(name) for name in names.values()] and group.empty)
         observer.submit(connections.close_all).result(PATIENCE)
-    if loop := capsule.coroutines._loop:
+    if loop := group.coroutines._loop:
         until(lambda: not asyncio.all_tasks(loop))
-        capsule.coroutines.stop()
+        group.coroutines.stop()
         until(lambda: not loop.is_running())
         loop.close()
 

@@ -35,7 +35,7 @@ def test_runs_are_told_and_nothing_is_claimed_while_the_heart_waits(monkeypatch)
         monkeypatch.setattr("django_pgbus.tasks.lifecycle.release_lapsed", lambda *args: [])  # A new claim tells too.
         try:
             assert told.wait(PATIENCE)
-            until(lambda: not worker.process._consumer.may_claim)
+            until(lambda: not worker.process._fetch_loop.may_claim)
         finally:
             answered.set()
-        until(lambda: worker.process._consumer.may_claim)
+        until(lambda: worker.process._fetch_loop.may_claim)

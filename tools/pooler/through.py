@@ -83,7 +83,7 @@ def work_through_it() -> None:
     """Let a worker run jobs until it knows whether it hears."""
     with a_worker(threads=4) as worker:
         results = [jobs.noop.enqueue() for _ in range(30)]
-        until(lambda: worker.process._listener.hears is not None)
+        until(lambda: worker.process._listener.is_receiving is not None)
         until(lambda: all(result.is_finished or result.refresh() for result in results))
 
 
@@ -148,8 +148,8 @@ def test_a_worker_says_whether_it_hears():
     signals.listener_deaf.connect(deaf)
     try:
         with a_worker() as worker:
-            until(lambda: worker.process._listener.hears is not None)
-            heard = worker.process._listener.hears
+            until(lambda: worker.process._listener.is_receiving is not None)
+            heard = worker.process._listener.is_receiving
     finally:
         signals.listener_deaf.disconnect(deaf)
     assert (heard, said) == ((True, []) if LISTEN == "direct" else (False, ["deaf"]))
@@ -180,7 +180,7 @@ def test_what_arrives_on_the_session_that_sent_it_is_no_proof(monkeypatch):
 
 def test_a_worker_that_is_deaf_polls():
     with a_worker(poll=0.2) as worker:
-        until(lambda: worker.process._listener.hears is not None)
+        until(lambda: worker.process._listener.is_receiving is not None)
         result = jobs.note.enqueue("through")
         until(lambda: result.is_finished or result.refresh())
         assert result.return_value == "through"

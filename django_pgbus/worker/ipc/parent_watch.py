@@ -1,4 +1,4 @@
-"""A child notices that its supervisor has died."""
+"""Detect in a worker process that its supervisor has died."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from collections.abc import Callable
 from multiprocessing.connection import wait
 from typing import Final
 
-CHECK: Final = 2.0  # seconds
+CHECK_INTERVAL_SECONDS: Final = 2.0
 
 
-def watch_supervisor(gone: Callable[[], object]) -> threading.Thread | None:
+def watch_supervisor(on_exit: Callable[[], object]) -> threading.Thread | None:
     """
-    Start a thread that calls `gone` once when the process that spawned this one has ended.
+    Start a thread that calls `on_exit` once when the parent process has ended.
 
-    Returns None where there is no such process. A closing pipe tells at once; the parent's id is looked at too, for
-    the case that another process has inherited the other end of that pipe.
+    Return None if this process was not started by `multiprocessing`. The parent's exit closes a pipe, which the thread
+    notices at once. It also checks the parent's pid, in case another process has inherited the pipe and keeps it open.
     """
     parent = multiprocessing.parent_process()
     if parent is None:
@@ -25,9 +25,9 @@ def watch_supervisor(gone: Callable[[], object]) -> threading.Thread | None:
     sentinel, pid = parent.sentinel, parent.pid
 
     def watch() -> None:
-        while os.getppid() == pid and not wait([sentinel], CHECK):
+        while os.getppid() == pid and not wait([sentinel], CHECK_INTERVAL_SECONDS):
             pass
-        gone()
+        on_exit()
 
     thread = threading.Thread(target=watch, name="pgbus-orphan-watch", daemon=True)
     thread.start()

@@ -1,4 +1,4 @@
-"""Telling the supervisor what this process holds, in batches."""
+"""Report to the supervisor which jobs this process holds. `reports.py` describes the messages."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.loops.base import Loop
 
-COLLECT: Final = 0.02  # seconds
+COLLECT_SECONDS: Final = 0.02
 
 
 class Reporter(Loop):
-    """Sends claims and ends at once, and starts within `COLLECT`; those that ended meanwhile are not told."""
+    """Reports claimed and ended jobs at once. Starts are collected briefly, and omitted if the job has already ended."""
 
     part = "reporter"
 
@@ -28,7 +28,7 @@ class Reporter(Loop):
         self._collecting = False
 
     def claimed(self, deliveries: Iterable[Delivery]) -> None:
-        """Report claims, before anything of them runs."""
+        """Report claimed jobs. Call this before any of them starts."""
         claims: list[tuple[Any, ...]] = []
         claimed_at = None
         for d in deliveries:
@@ -40,7 +40,7 @@ class Reporter(Loop):
         self._send("claimed", claims)
 
     def started(self, delivery: Delivery) -> None:
-        """Report a start; a suspect's before it runs, since it may be the last thing this process does."""
+        """Report that a job starts. A suspect is reported immediately, because it may crash the process."""
         if self._reports is None:
             return
         if delivery.level.suspect:
@@ -52,11 +52,11 @@ class Reporter(Loop):
             self.wake()
 
     def ended(self, deliveries: Iterable[Delivery]) -> None:
-        """Report that deliveries are settled or handed back."""
+        """Report that jobs were settled or requeued."""
         self._send("ended", [d.id for d in deliveries])
 
     def timed_out(self, delivery: object) -> None:
-        """Report that this process has to go because of a job, or of a stream handler."""
+        """Report the job or stream handler whose hard timeout is ending this process."""
         if not isinstance(delivery, Delivery):
             self._send("timed_out", (0,))
             return
@@ -66,27 +66,27 @@ class Reporter(Loop):
         self._send("timed_out", (delivery.id, max_attempts, ran_for, delivery.claimed_at))
 
     def state(self, **state: Any) -> None:
-        """Report how this process is."""
+        """Report this process's status and counters."""
         self._send("state", state)
 
     def declared(self) -> None:
-        """Report that the subscriptions of this code are written: who replaces this process need not do it again."""
+        """Report that the event subscriptions are written, so that a replacement process need not write them again."""
         self._send("declared", True)
 
     def leaving(self, code: int) -> None:
-        """Report that this process ends on purpose."""
+        """Report that this process is about to exit deliberately with this code."""
         self._send("leaving", code)
 
     def step(self) -> float:
-        """Collect for a moment, then tell."""
+        """Send the starts collected since the last step."""
         starts, self._starts = self._starts, []
         if ids := [d.id for d in starts if self._held.has(d)]:
             self._send("started", ids)
         if starts:
-            return COLLECT
+            return COLLECT_SECONDS
         if self._collecting:
             self._collecting = False
-            return 0.0 if self._starts else COLLECT
+            return 0.0 if self._starts else COLLECT_SECONDS
         return 3600.0
 
     def _send(self, kind: str, content: Any) -> None:

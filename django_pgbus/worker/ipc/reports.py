@@ -1,18 +1,19 @@
 """
-What a child tells its supervisor: which jobs it holds, so that they can be handed back once it is gone.
+The pipe through which a worker process reports to its supervisor.
 
-    ("claimed", [(id, delivery, suspect, claimed_at, constraint), ...])
-                                                  before anything of it runs; see `Ledger` for the short form
-    ("ranges", {group: [lease, ...]})             the stream leases of a group, whenever it gets a new one
-    ("started", [id, ...])                        at the latest 50 ms after; a suspect's before it runs
-    ("ended", [id, ...])                          after its settlement was committed, or it was handed back
-    ("timed_out", fields of `TimedOut`)           the hard timeout of this run ends the process (exit code 65)
-    ("state", {...})                              once per beat; see `STATE`
-    ("declared", True)                            the subscriptions of its code are written
-    ("leaving", code)                             about to end on purpose
+The reports list the jobs that the process holds, so that the supervisor can requeue them if it dies:
 
-Both ends stand here. The reader never blocks: a child that was stopped or killed in the middle of a message must
-not keep the supervisor from its signals.
+    ("claimed", [claim, ...])         sent before any of the jobs starts; see `Ledger` for the format
+    ("ranges", {group: [lease, ...]}) a consumer group's stream leases, sent whenever it gets a new one
+    ("started", [id, ...])            sent within 50 ms of the start; for a suspect, before the start
+    ("ended", [id, ...])              sent after the jobs were settled or requeued
+    ("timed_out", fields)             the `TimedOut` run whose hard timeout ends the process (exit code 65)
+    ("state", {...})                  sent with each heartbeat; see `STATE`
+    ("declared", True)                the event subscriptions are written
+    ("leaving", code)                 the process is about to exit deliberately
+
+The reader never blocks, so a worker process that is stopped or killed in the middle of a message cannot keep the
+supervisor from handling signals.
 """
 
 from __future__ import annotations
@@ -29,24 +30,24 @@ from typing import Any, Final
 from django_pgbus.worker.ipc.scoreboard import Board
 from django_pgbus.worker.ipc.vitals import Vitals
 
-# What a "state" may say; all of it optional.
+# The keys of a "state" report. All are optional.
 STATE: Final = {
     "state": "starting, running, draining or stopping",
-    "running": "jobs that run now",
+    "running": "jobs that are running",
     "buffered": "jobs claimed and not started",
     "done": "jobs ended since the process began",
     "failed": "runs that failed since the process began",
-    "database": "False while the database is away",
+    "database": "False while the database is unreachable",
     "listening": "whether notifications arrive",
 }
 
 HEADER: Final = struct.Struct("!I")
 PIPE_BYTES: Final = 1 << 20
-AT_ONCE: Final = 1 << 18  # bytes read from one child before the others get their turn
+MAX_READ_BYTES: Final = 1 << 18  # per read, so that one worker process cannot starve the others
 
 
 class Reports:
-    """The child's end. Safe for several threads; silent when the supervisor is gone (see `orphan.py`)."""
+    """The worker process's end of the pipe. Thread-safe. Reports are dropped if the supervisor has died."""
 
     def __init__(self, connection: Connection, board: Board | None = None, vitals: Vitals | None = None) -> None:
         self._connection = connection
@@ -54,11 +55,11 @@ class Reports:
         self.vitals = vitals
         self._lock = threading.Lock()
         with contextlib.suppress(OSError, AttributeError):
-            # A supervisor that is busy for a moment must not hold up the claims.
+            # Enlarge the pipe, so that a briefly busy supervisor does not block claiming.
             fcntl.fcntl(connection.fileno(), fcntl.F_SETPIPE_SZ, PIPE_BYTES)
 
     def send(self, message: tuple[Any, ...]) -> None:
-        """Send one message; waits only while the pipe is full."""
+        """Send one message. This blocks only while the pipe is full."""
         body = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
         view = memoryview(HEADER.pack(len(body)) + body)
         with self._lock, contextlib.suppress(BrokenPipeError):
@@ -67,12 +68,12 @@ class Reports:
 
 
 class ReportReader:
-    """The supervisor's end."""
+    """The supervisor's end of the pipe."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._buffer = bytearray()
-        self.ended = False  # nobody holds the other end any more
+        self.ended = False  # the other end of the pipe is closed
         os.set_blocking(connection.fileno(), False)
 
     def fileno(self) -> int:
@@ -80,18 +81,18 @@ class ReportReader:
         return self._connection.fileno()
 
     def read(self) -> list[tuple[Any, ...]]:
-        """Return the messages that have arrived in full; never waits."""
+        """Return the messages that have arrived completely, without blocking."""
         self._fill()
         return self._complete()
 
     def read_to_the_end(self) -> list[tuple[Any, ...]]:
-        """Return all that a child which has ended had still sent."""
+        """Return all remaining messages of a worker process that has exited."""
         while self._fill():
             pass
         return self._complete()
 
     def close(self) -> None:
-        """Free the descriptor."""
+        """Close the pipe."""
         self._connection.close()
 
     def _complete(self) -> list[tuple[Any, ...]]:
@@ -109,9 +110,9 @@ class ReportReader:
         return messages
 
     def _fill(self) -> bool:
-        """Take in a bounded amount; return whether there may be more."""
+        """Read up to `MAX_READ_BYTES` into the buffer. Return whether there may be more."""
         try:
-            chunk = os.read(self._connection.fileno(), AT_ONCE)
+            chunk = os.read(self._connection.fileno(), MAX_READ_BYTES)
         except BlockingIOError:
             return False
         self._buffer += chunk

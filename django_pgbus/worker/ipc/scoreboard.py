@@ -1,9 +1,9 @@
 """
-Which jobs run in a process at this instant, in memory it shares with its supervisor.
+The ids of the jobs that are running in a worker process, in memory shared with its supervisor.
 
-A report takes a moment to be sent, and a job that kills its process may have begun in that moment. A store into
-shared memory takes none and outlives the process, so the supervisor knows who was running when it died: only those
-are suspects, and what had merely been waiting in a buffer, or had ended, is not.
+Reports through the pipe are delayed, so a job can crash its process before its start is reported. A write to shared
+memory is immediate and survives the crash. The supervisor therefore knows exactly which jobs were running, and marks only
+those as suspects, not the ones that were buffered or had ended.
 """
 
 from __future__ import annotations
@@ -13,36 +13,36 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 COROUTINES_PER_THREAD: Final = 10
-BUFFER_LIMIT: Final = 400  # jobs claimed and not started; all of one buffer may turn out to be async
-_IN_USE: Final = 0  # the cell that says whether the process writes here at all
+MAX_BUFFERED_JOBS: Final = 400  # per queue group; all of them may turn out to be async
+_IN_USE: Final = 0  # index of the flag that shows whether the scoreboard is reliable
 
 
 class Board:
-    """Places for ids; each has one writer at a time."""
+    """An array of cells, each holding a running job's id or 0. A cell has one writer at a time."""
 
     def __init__(self, cells: Any) -> None:
         self._cells = cells
 
     @classmethod
     def shared(cls, context: Any, capsules: Sequence[int]) -> Board:
-        """Return a board for capsules of so many threads, which crosses over to a child made by this context."""
+        """Return a scoreboard for queue groups with these thread counts, shared with a process that `context` starts."""
         return cls(context.RawArray(ctypes.c_int64, 1 + sum(map(places_for, capsules))))
 
     @classmethod
     def private(cls, capsules: Sequence[int]) -> Board:
-        """Return a board that nobody else reads."""
+        """Return a scoreboard in ordinary memory, for a process without a supervisor."""
         return cls([0] * (1 + sum(map(places_for, capsules))))
 
     def open(self) -> None:
-        """Say that from now on every run is written here."""
+        """Mark the scoreboard as reliable: from now on every running job is recorded."""
         self._cells[_IN_USE] = 1
 
-    def give_up(self) -> None:
-        """Say that a run is not written here: whoever reads must suspect all."""
+    def disable(self) -> None:
+        """Mark the scoreboard as incomplete. After a crash, any job that the process held may then have been running."""
         self._cells[_IN_USE] = 0
 
-    def places(self, first: int, count: int) -> Callable[[int, int], None]:
-        """Return a function that writes (number, id or 0) into `count` places from `first` on."""
+    def writer(self, first: int, count: int) -> Callable[[int, int], None]:
+        """Return a function `write(number, id)` for the `count` cells that start at `first`. An id of 0 clears a cell."""
         cells, start = self._cells, 1 + first
         assert start + count <= len(cells)
 
@@ -52,16 +52,16 @@ class Board:
         return write
 
     def running(self) -> frozenset[int] | None:
-        """Return the ids of what runs, or None if the process does not write here."""
+        """Return the ids of the running jobs, or None if the scoreboard is not reliable."""
         cells: Sequence[int] = self._cells[:]
         return frozenset(cells[1:]) - {0} if cells[_IN_USE] else None
 
 
-def coroutine_places(threads: int) -> int:
-    """Return how many coroutines there can be: those allowed, and what one more claim may bring."""
-    return threads * (1 + COROUTINES_PER_THREAD) + BUFFER_LIMIT
+def coroutine_cells(threads: int) -> int:
+    """Return the maximum number of coroutines in a queue group: its limit plus the jobs of one more claim."""
+    return threads * (1 + COROUTINES_PER_THREAD) + MAX_BUFFERED_JOBS
 
 
 def places_for(threads: int) -> int:
-    """Return how many runs there can be: one per thread, and the coroutines."""
-    return threads + coroutine_places(threads)
+    """Return the number of cells that a queue group needs: one per thread and one per possible coroutine."""
+    return threads + coroutine_cells(threads)

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.runnable import known
 
-STREAM_GROUPS: Final = 1000  # room for the hard limits of this many stream handlers, beside those of the jobs
+MAX_STREAM_HANDLERS: Final = 1000  # stream handlers whose hard limits fit in addition to those of the jobs
 _ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL = range(3)
 _LIMIT: Final = struct.Struct("ddqqqq")
 _DUE_AT: Final = struct.Struct("d")
@@ -27,19 +27,19 @@ class Limit(NamedTuple):
 
     due_at: float
     began: float
-    thread: int  # the native id
-    id: int  # 0 for a stream handler
+    thread: int  # the operating system's thread id
+    id: int  # the job's id, or 0 for a stream handler
     claimed_at: int
     max_attempts: int  # 0 if it is not known
 
 
 class Vitals:
-    """Hard limits and answers to probes, which the worker process writes, and the renewals of the supervisor."""
+    """Shared memory. The worker process writes hard limits and probe replies, and the supervisor writes renewal times."""
 
     def __init__(self, context: Any, runs: int) -> None:
-        """Allocate room for this many simultaneous jobs, shared with a process that `context` starts."""
+        """Allocate space for `runs` concurrent jobs, shared with a process that `context` starts."""
         self._times = context.RawArray(ctypes.c_double, 3)
-        self._limits = context.RawArray(ctypes.c_char, _LIMIT.size * (runs + STREAM_GROUPS))
+        self._limits = context.RawArray(ctypes.c_char, _LIMIT.size * (runs + MAX_STREAM_HANDLERS))
         self._free = list(range(0, len(self._limits), _LIMIT.size))
         self._offsets: dict[object, int] = {}
 
@@ -59,7 +59,7 @@ class Vitals:
         _LIMIT.pack_into(self._limits, self._offsets[key], due_at, time.monotonic(), thread, *job)
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move a hard limit."""
+        """Move a run's hard limit to `due_at`."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], due_at)
 
@@ -70,11 +70,11 @@ class Vitals:
             self._free.append(self._offsets.pop(key))
 
     def answer(self) -> None:
-        """Record that Python code runs."""
+        """Answer the supervisor's probe, which shows that this process can still run Python code."""
         self._times[_ANSWERED] = time.monotonic()
 
     def renewals(self) -> tuple[float, float]:
-        """Return the series of renewals that `proxy_renewals` asks for."""
+        """Return the times of the first and last renewal in the supervisor's latest unbroken series of lease renewals."""
         last = self._times[_LAST_RENEWAL]  # Read first and written last: a torn read never extends a lease.
         return self._times[_FIRST_RENEWAL], last
 
@@ -90,7 +90,7 @@ class Vitals:
         return {Limit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
 
     def renewed(self, sent: float, committed: float, lease: float) -> None:
-        """Record a renewal. It starts a new series if the previous one had expired by then."""
+        """Record that the supervisor renewed the leases. A new series starts if the previous renewal had already expired."""
         if committed > self._times[_LAST_RENEWAL] + lease:
             self._times[_FIRST_RENEWAL] = committed
         self._times[_LAST_RENEWAL] = sent

@@ -1,8 +1,9 @@
 """
-`Loop`: do a step, wait, do it again.
+The base class of a worker's background threads.
 
-A step returns how many seconds to wait; `wake()` cuts the wait short, `stop()` ends it. An error never ends a loop:
-`on_error` says how long to wait before the next try. Waiting stands here and nowhere else.
+`Loop` calls `step()` repeatedly, and each step returns the number of seconds to wait before the next one. `wake()` ends
+the wait early and `stop()` ends the loop. An exception never ends a loop: `on_error()` decides when to retry. Subclasses
+return a wait instead of sleeping.
 """
 
 from __future__ import annotations
@@ -15,42 +16,43 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.worker.loops.outage import Outage
 
-LONGEST_WAIT: Final = 3600.0  # an Event cannot wait for infinity
-FIRST_BACKOFF: Final = 0.1
-LONGEST_BACKOFF: Final = 1.5  # a database that is back is noticed within 2 s
-FAILING_AFTER: Final = 2  # failed steps in a row; one lost connection that is replaced at once is no trouble
+MAX_WAIT_SECONDS: Final = 3600.0  # threading.Event rejects an infinite timeout
+FIRST_BACKOFF_SECONDS: Final = 0.1
+MAX_BACKOFF_SECONDS: Final = 1.5  # so that a loop reconnects within 2 s of the database's return
+# A single failure is ignored, because a lost connection is usually replaced at once.
+FAILURES_UNTIL_NOT_READY: Final = 2
 
 
 class Loop:
-    """A step that is done again and again, in one thread."""
+    """Calls `step()` repeatedly in one thread."""
 
-    part: ClassVar[str] = "worker"  # how log lines call it
+    part: ClassVar[str] = "worker"  # the name of this loop in logs and signals
 
     def __init__(self) -> None:
-        self._news = threading.Event()
+        self._wake_event = threading.Event()
         self._stopping = False
         self._failures = 0
-        self.connected_since = float("inf")  # by the monotonic clock; never, without a connection
-        self.outage = Outage()  # of its own, until a process gives it the one that its loops share
+        self.connected_since = float("inf")  # monotonic time; infinite while there is no connection
+        self.outage = Outage()  # A worker process replaces this with one shared by all its loops.
 
     def step(self) -> float:
-        """Do what there is to do; return the seconds to wait before the next step."""
+        """Do one round of work and return the seconds to wait before the next."""
         raise NotImplementedError
 
     def on_error(self, error: BaseException) -> float:
         """
-        Return the seconds to wait after `error`, longer with each in a row.
+        Report `error` and return the seconds to wait, which grow with each consecutive failure.
 
-        A lost database is announced once per outage and process, any other error each time.
+        A lost connection is reported once per outage and process. Any other error is reported every time.
         """
         if not is_connection_loss(error):
             signals.loop_failed.send_robust(type(self), part=self.part, exception=error)
         else:
             self.outage.begins(self, error)
-        return backoff(self._failures, first=FIRST_BACKOFF, longest=LONGEST_BACKOFF)
+        return backoff(self._failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_BACKOFF_SECONDS)
 
     def run(self) -> None:
-        """Step and wait until `stop`; a step runs code of the project, and even one that exits does not end the loop."""
+        """Run steps until `stop()` is called. Steps can run user code, so SystemExit is caught too."""
         while not self._stopping:
             try:
                 wait = self.step()
@@ -58,16 +60,16 @@ class Loop:
                 self._failures += 1
                 wait = self.on_error(error)
             else:
-                self._went_well()
-            self._news.wait(min(max(wait, 0.0), LONGEST_WAIT))
-            self._news.clear()  # Only here: news that comes during a step must not be lost.
+                self._on_success()
+            self._wake_event.wait(min(max(wait, 0.0), MAX_WAIT_SECONDS))
+            self._wake_event.clear()  # Cleared only after the wait, so that a wake() during a step is not lost.
 
     def wake(self) -> None:
-        """Cut the wait short."""
-        self._news.set()
+        """End the current wait, so that the next step starts at once."""
+        self._wake_event.set()
 
     def stop(self) -> None:
-        """End the loop after the step it is in."""
+        """End the loop after its current step."""
         self._stopping = True
         self.wake()
 
@@ -77,16 +79,16 @@ class Loop:
         return self._stopping
 
     def trouble(self) -> str | None:
-        """Return why this loop does no work, for the readiness probe, or None; from any thread."""
+        """Return why this loop is not working, or None if it is healthy. The readiness probe uses this. Thread-safe."""
         failures = self._failures
-        return f"{self.part} failed {failures} times in a row" if failures >= FAILING_AFTER else None
+        return f"{self.part} failed {failures} times in a row" if failures >= FAILURES_UNTIL_NOT_READY else None
 
-    def _went_well(self) -> None:
+    def _on_success(self) -> None:
         self._failures = 0
         self.outage.ends(self)
 
 
 def backoff(failures: int, *, first: float, longest: float) -> float:
-    """Return the seconds to wait after the nth failure in a row: doubling, capped, the upper half at random."""
+    """Return an exponential backoff in seconds, capped at `longest` and reduced by up to half at random."""
     wait = min(longest, first * 2.0 ** min(failures - 1, 30))
-    return wait * random.uniform(0.5, 1.0)  # noqa: S311  (spreads restarts, hides nothing)
+    return wait * random.uniform(0.5, 1.0)  # noqa: S311  (jitter, not cryptography)

@@ -1,4 +1,4 @@
-"""Writing what runs came to: collected for a few milliseconds, written together."""
+"""The thread that stores job outcomes. It collects them for a few milliseconds and writes them together."""
 
 from __future__ import annotations
 
@@ -20,28 +20,30 @@ from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.counting import Counter
 
-COLLECT: Final = 0.003  # seconds
-FULL: Final = 100  # outcomes that are not kept waiting
-BATCH: Final = 500
-BEHIND: Final = 2 * BATCH  # outcomes that wait; all of their jobs run again if the process dies
-TRIES: Final = 20  # of a write that times out or finds no space, before a smaller substitute is tried
+COLLECT_SECONDS: Final = 0.003
+WRITE_AT_ONCE_OUTCOMES: Final = 100  # this many outcomes are written without further collecting
+MAX_OUTCOMES_PER_WRITE: Final = 500
+# Claiming pauses at this many unwritten outcomes, because all their jobs run again if the process dies.
+MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
+MAX_WRITE_RETRIES: Final = 20  # retries after a timeout or a full disk, before a smaller substitute is written
 
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
-Otherwise = MutableMapping[Delivery, Verdict | None]  # what an outcome came to, where it is not what it says
+# Jobs whose outcome is counted differently in the run statistics. None means that it is not counted.
+Overrides = MutableMapping[Delivery, Verdict | None]
 
 
 class Completer(ConnectedLoop):
-    """Settles outcomes in batches; one that cannot be written never fails its neighbours."""
+    """Settles outcomes in bulk. An outcome that cannot be written does not affect the others."""
 
     part = "completer"
 
-    def __init__(self, held: Held, reporter: Reporter, settled: Callable[[], None], beat: float = 10.0) -> None:
+    def __init__(self, held: Held, reporter: Reporter, on_settled: Callable[[], None], beat: float = 10.0) -> None:
         super().__init__()
         self._outcomes: deque[Outcome] = deque()
         self._held = held
         self._reporter = reporter
-        self._settled = settled
-        self._first = 0.0
+        self._on_settled = on_settled
+        self._collecting_since = 0.0
         self._tries = 0
         self._counter = Counter(beat)
         self.done = 0
@@ -49,129 +51,133 @@ class Completer(ConnectedLoop):
         self.superseded = 0
 
     def put(self, outcome: Outcome) -> None:
-        """Take an outcome, from any thread."""
+        """Queue an outcome for writing. Thread-safe."""
         self._outcomes.append(outcome)
         waiting = len(self._outcomes)
         if waiting == 1:
-            self._first = time.monotonic()
+            self._collecting_since = time.monotonic()
             self.wake()
-        elif waiting == FULL:
+        elif waiting == WRITE_AT_ONCE_OUTCOMES:
             self.wake()
 
     def __len__(self) -> int:
         return len(self._outcomes)
 
     def is_behind(self) -> bool:
-        """Return whether so many outcomes wait, as behind somebody's lock, that nothing more is to be claimed."""
-        return len(self) >= BEHIND
+        """Return whether so many outcomes are unwritten (for example behind a row lock) that claiming should pause."""
+        return len(self) >= MAX_PENDING_OUTCOMES
 
     def connected(self) -> None:
-        """Pin the plans."""
+        """Pin the query plans."""
         PIN_PLANS.hold()
 
     def work(self) -> float:
-        """Settle what has been collected, and write what has been counted when it is time."""
+        """Settle the collected outcomes, and write the run statistics if they are due."""
         waiting = len(self._outcomes)
         if not waiting:
             return self._counter.write_if_due()
-        collect = self._first + COLLECT - time.monotonic()
-        if waiting < FULL and collect > 0 and not self.stopping:
+        collect = self._collecting_since + COLLECT_SECONDS - time.monotonic()
+        if waiting < WRITE_AT_ONCE_OUTCOMES and collect > 0 and not self.stopping:
             return collect
-        self._busy = True  # Before the first is taken out: `flush` must not see neither.
-        batch = [self._outcomes.popleft() for _ in range(min(waiting, BATCH))]
+        self._busy = True  # Set before emptying the queue, so that flush() does not mistake this for being idle.
+        batch = [self._outcomes.popleft() for _ in range(min(waiting, MAX_OUTCOMES_PER_WRITE))]
         try:
             self._settle(batch)
         except Exception as error:
             if self.is_loss(error) or unstorable.is_temporary(error):
-                self._outcomes.extendleft(reversed(batch))  # Settling again is harmless: the delivery is named.
+                # Retrying is safe: each write is fenced by its delivery number.
+                self._outcomes.extendleft(reversed(batch))
             else:
-                self._held.drop(outcome.delivery for outcome in batch)  # Let their leases lapse.
+                self._held.drop(outcome.delivery for outcome in batch)  # Let their leases expire.
             raise
         finally:
             self._busy = False
-        self._first, self._tries = time.monotonic(), 0
-        if self._outcomes and self._counter.hurries:  # The one write that is waited for is to count these too.
+        self._collecting_since, self._tries = time.monotonic(), 0
+        # flush() waits for only one write of the statistics, which must include the remaining outcomes.
+        if self._outcomes and self._counter.flush_requested:
             return 0.0
         wait = self._counter.write_if_due()
         return 0.0 if self._outcomes else wait
 
     def flush(self, until: float) -> bool:
         """
-        Wait until everything is written, at most until the monotonic time `until`; return whether it is.
+        Wait until all outcomes are written or the monotonic time `until` is reached. Return whether all were written.
 
-        What was counted is to be written too, but not waited for where it cannot be.
+        This also waits for one attempt to write the run statistics, unless the connection is down.
         """
-        self._counter.hurries = True
-        while (not self.idle or self._writes_counts) and time.monotonic() < until:
+        self._counter.flush_requested = True
+        while (not self.idle or self._is_flushing_counts) and time.monotonic() < until:
             self.wake()
             time.sleep(0.005)
         return self.idle
 
     @property
     def idle(self) -> bool:
-        """Return whether no outcome waits or is being written."""
+        """Return whether no outcome is queued or being written."""
         return not self._outcomes and not self._busy
 
     @property
-    def _writes_counts(self) -> bool:
-        return self._counter.hurries and self._counter.owes and self._connection is not None
+    def _is_flushing_counts(self) -> bool:
+        return self._counter.flush_requested and self._counter.has_unwritten and self._connection is not None
 
     _busy = False
 
     def _settle(self, batch: Sequence[Outcome]) -> None:
-        otherwise: dict[Delivery, Verdict | None] = {}
-        of: defaultdict[type, list[Any]] = defaultdict(list)
+        overrides: dict[Delivery, Verdict | None] = {}
+        by_type: defaultdict[type, list[Any]] = defaultdict(list)
         for outcome in batch:
-            of[type(outcome)].append(outcome)
-        self._write(Success, of[Success], lifecycle.succeed, otherwise)
-        self._write(PutOff, of[PutOff], lifecycle.put_off, otherwise)
-        self._write(GaveUp, of[GaveUp], lifecycle.give_up, otherwise)
-        self._hand_back([outcome.delivery for outcome in of[HandBack]], otherwise)
-        for outcome in of[Superseded]:
-            self._say_superseded(outcome.delivery)
-        self._counter.count(batch, otherwise)  # Only now: up to here a lost connection lets all of it be settled again.
+            by_type[type(outcome)].append(outcome)
+        self._write(Success, by_type[Success], lifecycle.succeed, overrides)
+        self._write(PutOff, by_type[PutOff], lifecycle.put_off, overrides)
+        self._write(GaveUp, by_type[GaveUp], lifecycle.give_up, overrides)
+        self._requeue([outcome.delivery for outcome in by_type[HandBack]], overrides)
+        for outcome in by_type[Superseded]:
+            self._report_superseded(outcome.delivery)
+        # Count last. If the connection is lost above, the outcomes are settled again and would be counted twice.
+        self._counter.count(batch, overrides)
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)
-        self.failed += len(of[PutOff]) + len(of[GaveUp])
-        self._settled()
+        self.failed += len(by_type[PutOff]) + len(by_type[GaveUp])
+        self._on_settled()
 
     def _write(
         self,
         kind: type[O],
-        mine: Sequence[O],
+        outcomes: Sequence[O],
         settle: Callable[[Sequence[O], float], Any],
-        otherwise: Otherwise,
+        overrides: Overrides,
     ) -> None:
-        if not mine:
+        if not outcomes:
             return
-        # What is written is told by id: another delivery of the same message is settled apart.
-        last = {outcome.delivery.id: outcome for outcome in mine}
-        if len(last) < len(mine):
-            self._write(kind, [one for one in mine if last[one.delivery.id] is not one], settle, otherwise)
-            mine = list(last.values())
+        # Writes report their results by job id, so two deliveries of the same job are settled separately.
+        last = {outcome.delivery.id: outcome for outcome in outcomes}
+        if len(last) < len(outcomes):
+            self._write(kind, [one for one in outcomes if last[one.delivery.id] is not one], settle, overrides)
+            outcomes = list(last.values())
         try:
-            written = settle(mine, time.monotonic())
+            written = settle(outcomes, time.monotonic())
         except Exception as error:
             if self.is_loss(error):
                 raise
-            written = self._one_by_one(mine, settle, otherwise)
-        missing = [outcome for outcome in mine if outcome.delivery.id not in written]
+            written = self._one_by_one(outcomes, settle, overrides)
+        missing = [outcome for outcome in outcomes if outcome.delivery.id not in written]
         if missing:
-            # A COMMIT whose reply was lost has been written already; anything else was superseded.
+            # A job is missing either because it was settled by a COMMIT whose reply was lost, or because it was
+            # superseded.
             before = lifecycle.settled_before([outcome.delivery for outcome in missing])
             for outcome in missing:
                 if outcome.delivery.id not in before:
-                    otherwise[outcome.delivery] = Verdict.SUPERSEDED
-                    self._say_superseded(outcome.delivery)
+                    overrides[outcome.delivery] = Verdict.SUPERSEDED
+                    self._report_superseded(outcome.delivery)
         if isinstance(written, dict):
-            for outcome in mine:
+            for outcome in outcomes:
                 if written.get(outcome.delivery.id):
                     if kind is GaveUp:
-                        otherwise[outcome.delivery] = Verdict.FAILED  # There is no dead letter.
+                        overrides[outcome.delivery] = Verdict.FAILED  # The job was discarded, not dead-lettered.
                     signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
 
-    def _hand_back(self, deliveries: Sequence[Delivery], otherwise: Otherwise) -> None:
+    def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
         returned: Sequence[int] = ()
         try:
             returned = lifecycle.hand_back([delivery.token for delivery in deliveries])
@@ -179,10 +185,10 @@ class Completer(ConnectedLoop):
             if self.is_loss(error):
                 raise
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
-        otherwise.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
+        overrides.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
 
     def _one_by_one(
-        self, outcomes: Sequence[O], settle: Callable[[Sequence[O], float], Any], otherwise: Otherwise
+        self, outcomes: Sequence[O], settle: Callable[[Sequence[O], float], Any], overrides: Overrides
     ) -> dict[int, bool]:
         written: dict[int, bool] = {}
         for outcome in outcomes:
@@ -191,36 +197,36 @@ class Completer(ConnectedLoop):
             except Exception as error:
                 if self.is_loss(error):
                     raise
-                if unstorable.is_temporary(error) and self._tries < TRIES:
+                if unstorable.is_temporary(error) and self._tries < MAX_WRITE_RETRIES:
                     self._tries += 1
                     raise
-                written.update(self._write_substitute(outcome, error, otherwise))
+                written.update(self._write_substitute(outcome, error, overrides))
             else:
                 written.update(one if isinstance(one, dict) else dict.fromkeys(one, False))
         return written
 
-    def _write_substitute(self, outcome: O, refusal: Exception, otherwise: Otherwise) -> dict[int, bool]:
-        """Settle a run whose outcome the database refuses. If its lease expired instead, its work would be repeated."""
-        instead = unstorable.substitute(outcome, refusal)
+    def _write_substitute(self, outcome: O, refusal: Exception, overrides: Overrides) -> dict[int, bool]:
+        """Write a simpler outcome when the database rejects the real one. Otherwise the job would expire and run again."""
+        substitute = unstorable.substitute(outcome, refusal)
         try:
-            if isinstance(instead, PutOff):
-                written = lifecycle.put_off([instead], time.monotonic())
+            if isinstance(substitute, PutOff):
+                written = lifecycle.put_off([substitute], time.monotonic())
             else:
-                written = lifecycle.give_up([instead], time.monotonic())
+                written = lifecycle.give_up([substitute], time.monotonic())
         except Exception as error:
             if self.is_loss(error) or unstorable.is_temporary(error):
                 raise
             # Nothing about this job can be written. Let its lease expire, so that it does not block the others.
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
-            otherwise[outcome.delivery] = None
+            overrides[outcome.delivery] = None
             return {outcome.delivery.id: False}
         if isinstance(outcome, Success) and outcome.delivery.id in written:
             discarded = written[outcome.delivery.id]
-            otherwise[outcome.delivery] = Verdict.FAILED if discarded else Verdict.DEAD
+            overrides[outcome.delivery] = Verdict.FAILED if discarded else Verdict.DEAD
             if not discarded:
                 final_failure.announce(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
         return written
 
-    def _say_superseded(self, delivery: Delivery) -> None:
+    def _report_superseded(self, delivery: Delivery) -> None:
         self.superseded += 1
         signals.task_superseded.send_robust(sender=type(self), delivery=delivery)

@@ -1,4 +1,4 @@
-"""A loop with a database connection of its own, opened before a step and dropped when it is lost."""
+"""The base class for loops that need a dedicated database connection."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import SETTLED_IN, close, own_connection, prepare_statements
 from django_pgbus.worker.loops.base import Loop
 
-BLOCKED_AFTER: Final = 30.0  # seconds in one statement after which the process is not ready
+BLOCKED_AFTER_SECONDS: Final = 30.0  # a statement that runs longer makes the readiness probe fail
 
 
 class ConnectedLoop(Loop):
-    """Connects in the thread that runs it; `connected()` is called after each opening."""
+    """A loop that opens its connection in its own thread, and reconnects when the connection is lost."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__()
-        self._options = options  # of the connection
+        self._options = options  # connection options
         self._connection: Any = None
         self._session: Any = None
 
     def step(self) -> float:
-        """Connect if need be, and work."""
+        """Connect if necessary, then call `work()`."""
         if self._connection is not None and self.is_cut_off:
             self.disconnect()
         if self._connection is None:
@@ -47,14 +47,14 @@ class ConnectedLoop(Loop):
         self.connected_since = began
 
     def connected(self) -> None:
-        """Do what a fresh connection needs."""
+        """Set up a newly opened connection. Subclasses override this."""
 
     def work(self) -> float:
-        """Do what there is to do; return the seconds to wait before the next step."""
+        """Do one round of work and return the seconds to wait before the next."""
         raise NotImplementedError
 
     def on_error(self, error: BaseException) -> float:
-        """Drop a lost connection; anything else leaves it as it is."""
+        """Close the connection if it was lost or the error is an OperationalError. Otherwise keep it."""
         if self._connection is not None and (self.is_loss(error) or isinstance(error, OperationalError)):
             self.disconnect()
         wait = super().on_error(error)
@@ -63,34 +63,35 @@ class ConnectedLoop(Loop):
         return wait
 
     def trouble(self) -> str | None:
-        """Report a statement that blocks this loop too; a sweep of the dispatcher may take long and delays no job."""
+        """Also report a long-running statement, except in the dispatcher, whose slow sweeps delay no job."""
         answers = getattr(self._connection, "pgbus_answers", None)
-        if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER and self.part != "dispatcher":
+        if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":
             return f"{self.part} has waited {waited:.0f} s for a statement"
         return super().trouble()
 
     def is_loss(self, error: BaseException) -> bool:
-        """Return whether the session is to blame for an error, and not what was asked of it."""
+        """Return whether `error` was caused by a lost connection rather than by the statement."""
         return is_connection_loss(error) or self.is_cut_off
 
     @property
     def is_cut_off(self) -> bool:
         """
-        Return whether our session is closed, whatever was raised: Django would open another one, without settings.
+        Return whether the database session that this loop opened has been closed or replaced.
 
-        It may have done so: where a hook after a commit loses the session, it logs that and nothing else.
+        Django reopens a closed connection automatically, but without this loop's session settings. That can happen
+        without an exception reaching the loop: if an on-commit hook loses the connection, Django only logs the error.
         """
         session = self._connection and self._connection.connection
         return session is None or session is not self._session or session.closed
 
     def disconnect(self) -> None:
-        """Drop the connection; the next step opens a new one."""
+        """Close the connection. The next step opens a new one."""
         connection, self._connection = self._connection, None
         if connection is not None:
             close(connection)
 
     def run(self) -> None:
-        """Step and wait until `stop`, then disconnect."""
+        """Run steps until `stop()` is called, then disconnect."""
         try:
             super().run()
         finally:

@@ -1,4 +1,4 @@
-"""Counting outcomes once they are settled, and writing the sums now and then; nothing here stops a settlement."""
+"""Count settled outcomes for the run statistics and write the sums periodically. Errors here never block settling."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from django_pgbus.tasks.execution.executor import Done, HandBack, Outcome, Super
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
 PART: Final = "counting of runs"
-SOON: Final = 1.0  # seconds from the first run after a pause to the row that tells of it
-AGAIN: Final = 60.0  # seconds after an error: the table may not be there yet
+FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
+RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
 
 VERDICTS: Final = {
     Success: Verdict.SUCCEEDED,
@@ -29,63 +29,63 @@ SNOOZED: Final = Verdict.SNOOZED
 
 
 class Counter:
-    """Counts for one process; whoever settles calls it, on the connection it settles on."""
+    """The unwritten run statistics of one process. The completer calls it, and it uses the completer's connection."""
 
-    def __init__(self, every: float) -> None:
-        """`every` is the least number of seconds between two writes."""
-        self._every = max(every, SOON)
+    def __init__(self, interval: float) -> None:
+        """`interval` is the minimum number of seconds between two writes."""
+        self._interval = max(interval, FIRST_WRITE_SECONDS)
         self._tally = Tally()
-        self._due = 0.0  # by the monotonic clock
+        self._due = 0.0  # monotonic time of the next write
         self._written_at = float("-inf")
-        self.hurries = False  # the process ends: write at once
+        self.flush_requested = False  # set at shutdown, to write without waiting
 
-    def count(self, outcomes: Iterable[Outcome], otherwise: Mapping[Delivery, Verdict | None]) -> None:
-        """Count outcomes as what they are, or `otherwise`; None is not counted."""
+    def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, Verdict | None]) -> None:
+        """Count each outcome by its type, unless `overrides` has an entry for its job. None there means "do not count"."""
         if not self._tally:
-            self._due = max(self._written_at + self._every, time.monotonic() + SOON)
+            self._due = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add
         for outcome in outcomes:
             delivery = outcome.delivery
-            verdict = otherwise[delivery] if delivery in otherwise else verdict_of(outcome)
+            verdict = overrides[delivery] if delivery in overrides else verdict_of(outcome)
             if verdict is not None:
                 add(delivery, verdict, None if _has_not_run(outcome) else outcome.ran_for)
 
     @property
-    def owes(self) -> bool:
-        """Return whether there is something to write."""
+    def has_unwritten(self) -> bool:
+        """Return whether there are counts that have not been written."""
         return bool(self._tally)
 
     def write_if_due(self) -> float:
-        """Write if it is time, and return the seconds until then; a lost connection is the caller's."""
+        """Write the counts if they are due, and return the seconds until the next write. A lost connection is re-raised."""
         if not self._tally:
-            self.hurries = False
+            self.flush_requested = False
             return float("inf")
         now = time.monotonic()
-        if now < self._due and not self.hurries:
+        if now < self._due and not self.flush_requested:
             return self._due - now
-        self.hurries = False  # What cannot be written now is not waited for.
-        self._due = now + self._every
+        self.flush_requested = False  # A flush gets one attempt, so that a failing write does not delay shutdown.
+        self._due = now + self._interval
         try:
             self._tally.write()
         except Exception as error:
             if is_connection_loss(error):
                 raise
-            if not is_conflict(error):  # Somebody has locked the table: next time.
-                self._due = now + AGAIN
+            if not is_conflict(error):  # A lock conflict is not reported. The next write retries.
+                self._due = now + RETRY_SECONDS
                 signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)
         else:
             self._written_at = now
-        return self._every
+        return self._interval
 
 
 def verdict_of(outcome: Outcome) -> Verdict:
-    """Return what a settled outcome counts as."""
+    """Return the category under which the run statistics count an outcome."""
     kind = type(outcome)
     return SNOOZED if kind is PutOff and outcome.reason == "snoozed" else VERDICTS[kind]  # type: ignore[union-attr]
 
 
 def count_at_once(outcome: Outcome) -> None:
-    """Count one outcome that another process than its own has settled; that it cannot be counted is only said."""
+    """Count one outcome that the supervisor settled for a worker process. An error is reported, not raised."""
     tally = Tally()
     tally.add(outcome.delivery, verdict_of(outcome), None if _has_not_run(outcome) else outcome.ran_for)
     try:

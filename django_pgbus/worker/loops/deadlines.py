@@ -1,4 +1,4 @@
-"""Ending runs at their timeouts, in a thread that does nothing else."""
+"""The thread that interrupts jobs and stream handlers when they time out."""
 
 from __future__ import annotations
 
@@ -9,34 +9,35 @@ from typing import Final
 from django_pgbus.tasks.execution.timeouts import Held, Watch
 from django_pgbus.worker.loops.base import Loop
 
-STOOD_STILL: Final = 1.0  # seconds by which a step is late if a C call held the GIL or the process was suspended
+# A step that is this late means that a C call held the GIL or the process was suspended.
+STALLED_AFTER_SECONDS: Final = 1.0
 
 
-class Deadlines(Loop):
-    """Interrupts the runs of a `Watch`; `stuck` is called once for one that does not stop."""
+class DeadlineLoop(Loop):
+    """Interrupts the overdue runs of a `Watch`, and calls `on_stuck` once for each run that does not stop."""
 
     part = "deadlines"
 
-    def __init__(self, watch: Watch, stuck: Callable[[Held], None], check: Callable[[], float]) -> None:
-        """`check` gives up what is no longer leased, and returns the seconds until it is to be called again."""
+    def __init__(self, watch: Watch, on_stuck: Callable[[Held], None], check_leases: Callable[[], float]) -> None:
+        """`check_leases` expires unconfirmed leases and returns the seconds until it should be called again."""
         super().__init__()
         self._watch = watch
-        self._stuck = stuck
-        self._check = check
+        self._on_stuck = on_stuck
+        self._check_leases = check_leases
         self._next_check = 0.0
         self._next_step = float("inf")
-        self._told: set[Held] = set()
+        self._reported: set[Held] = set()
 
     def step(self) -> float:
-        """Interrupt what is overdue; return the seconds until the next deadline."""
-        if time.monotonic() >= self._next_check:  # Not in each step: every run that is armed wakes this loop.
-            self._next_check = time.monotonic() + self._check()
+        """Interrupt overdue runs and return the seconds until the next deadline."""
+        if time.monotonic() >= self._next_check:  # Not on every step: each run with a timeout wakes this loop.
+            self._next_check = time.monotonic() + self._check_leases()
         now = time.monotonic()
-        if now > self._next_step + STOOD_STILL:
+        if now > self._next_step + STALLED_AFTER_SECONDS:
             self._watch.reprieve(now)
         for held in self._watch.interrupt(now):
-            if held not in self._told:
-                self._told.add(held)
-                self._stuck(held)
+            if held not in self._reported:
+                self._reported.add(held)
+                self._on_stuck(held)
         self._next_step = max(now + 0.05, min(self._watch.next_deadline(), self._next_check))
         return max(0.05, self._next_step - time.monotonic())

@@ -1,4 +1,4 @@
-"""The sweeps, run by the one process of the cluster that is elected; it connects only while it is."""
+"""The loop that runs the maintenance sweeps. Only the elected leader among all workers runs them and holds a connection."""
 
 from __future__ import annotations
 
@@ -15,60 +15,64 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.sweeps import SWEEPS, Sweep
 
-NOT_ELECTED: Final = 5.0  # seconds between looks at the election
+ELECTION_CHECK_SECONDS: Final = 5.0  # between checks of whether this process has become the leader
 
 
 class Dispatcher(ConnectedLoop):
-    """Runs each sweep when its time has come; one that fails never stops the others."""
+    """Runs each sweep at its interval. A failing sweep does not stop the others."""
 
     part = "dispatcher"
 
-    def __init__(self, elected: Callable[[], bool], sweeps: Sequence[Sweep] = SWEEPS) -> None:
+    def __init__(self, is_elected: Callable[[], bool], sweeps: Sequence[Sweep] = SWEEPS) -> None:
         super().__init__()
-        self._elected = elected
+        self._is_elected = is_elected
         self._sweeps = sweeps
         self._began = time.monotonic()
         self._due = {sweep.name: 0.0 for sweep in sweeps}
 
     def step(self) -> float:
-        """Sweep if elected."""
-        if not self._elected():
+        """Run the due sweeps if this process is the leader. Otherwise close the connection."""
+        if not self._is_elected():
             self.disconnect()
             self.outage.leave(self)
-            return NOT_ELECTED
+            return ELECTION_CHECK_SECONDS
         return super().step()
 
     def connected(self) -> None:
-        """Let rows be found by their indexes, whatever the statistics say."""
+        """Make the planner use indexes regardless of table statistics."""
         BY_INDEX.hold()
 
     def work(self) -> float:
         """Run the sweeps that are due; return the seconds until the next."""
         now = time.monotonic()
         due = [sweep for sweep in self._sweeps if self._due[sweep.name] <= now]
-        unused = self._unused() if any(sweep.of for sweep in due) else set()
+        unused = self._unused() if any(sweep.needs for sweep in due) else set()
         for sweep in due:
-            if self.stopping or not self._elected():
+            if self.stopping or not self._is_elected():
                 return 0.0
-            more = self._sweep(sweep, is_needed=sweep.of not in unused)
-            self._due[sweep.name] = time.monotonic() + 0.1 if more else self._next_turn(sweep)
+            more = self._sweep(sweep, is_needed=sweep.needs not in unused)
+            self._due[sweep.name] = time.monotonic() + 0.1 if more else self._next_run_at(sweep)
         return max(0.0, min(self._due.values()) - time.monotonic())
 
-    def _next_turn(self, sweep: Sweep) -> float:
-        """Return the next multiple of its interval: sweeps that are due together share one look at what is in use."""
+    def _next_run_at(self, sweep: Sweep) -> float:
+        """Return the next multiple of the sweep's interval, so that sweeps coincide and share one `IN_USE` query."""
         return self._began + ((time.monotonic() - self._began) // sweep.interval + 1) * sweep.interval
 
     def _unused(self) -> set[str]:
-        """Return what the project has none of; nothing where that cannot be told, and each sweep says what is wrong."""
+        """
+        Return the features that the project does not use.
+
+        If the query fails, return an empty set. All sweeps then run and report their own errors.
+        """
         try:
-            return {what for what, is_used in sql.IN_USE.row()._asdict().items() if not is_used}
+            return {feature for feature, is_used in sql.IN_USE.row()._asdict().items() if not is_used}
         except DatabaseError as error:
             if self.is_loss(error):
                 raise
             return set()
 
     def _sweep(self, sweep: Sweep, *, is_needed: bool) -> bool:
-        """Run one and return whether there is more to do."""
+        """Run one sweep and return whether it has more rows to process."""
         try:
             count = retrying(sweep.function) if is_needed else 0
         except Exception as error:

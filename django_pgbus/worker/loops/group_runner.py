@@ -1,4 +1,4 @@
-"""A lane: one group of this process, the ranges it holds, and the thread that handles them, one after the other."""
+"""The state of one stream consumer group in this process, and the thread that runs the group's handler."""
 
 from __future__ import annotations
 
@@ -27,135 +27,138 @@ from django_pgbus.tasks.execution.executor import announce
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
 
-AHEAD: Final = 1  # ranges claimed while another is handled
-LOOK_AGAIN: Final = 0.01  # seconds between looks at keys that a lower range holds
+PREFETCH_RANGES: Final = 1  # ranges claimed in advance while the handler is busy
+KEY_CHECK_SECONDS: Final = 0.01  # between checks for keys that an earlier range still holds
 
 
 @dataclass(slots=True, eq=False)
-class Job:
-    """What the thread of a lane is given: a range, with the keys of its entries, or an entry on its own."""
+class WorkItem:
+    """Work for the handler thread: either a range with the keys of its entries, or a retry entry."""
 
-    what: Range | Alone
+    lease: Range | Alone
     keys: dict[int, str | None] = field(default_factory=dict)
 
 
 @dataclass(slots=True, eq=False)
-class Ended:
-    """What became of a job."""
+class WorkResult:
+    """The outcome of a `WorkItem`."""
 
-    job: Job
-    handled: Handled | str | None  # of a range, or of an entry on its own; None: its thread broke, or it was left
+    item: WorkItem
+    handled: Handled | str | None  # None if handling raised an unexpected error or was skipped at shutdown
     seconds: float
 
 
-class Lane:
-    """What the follower knows of one group, and the thread that runs its handler."""
+class GroupRunner:
+    """Runs one consumer group's handler on one item at a time, and holds the stream loop's state for that group."""
 
-    def __init__(self, consumer: Consumer, watch: Watch, armed: Callable[[], None], told: Callable[[], None]) -> None:
+    def __init__(
+        self, consumer: Consumer, watch: Watch, on_deadline_set: Callable[[], None], on_result: Callable[[], None]
+    ) -> None:
         self.consumer = consumer
         self.group: GroupId | None = None
         self.fence = Fence()
-        self.claimed = 0  # where the cursor was last seen
+        self.claimed = 0  # the last known position of the group's cursor
         self.refused: str | None = None
         self.paused = False
         self.log_faults: list[str] = []
-        self.epoch = ""  # the log that the fence knows
-        self.failures = 0  # of its statements, in a row
-        self.rests_until = 0.0
-        self.lapsed = False  # a worker's range is there to be taken over
-        self.hungry = True  # a claim may find something
-        self.at_hole = False  # the last claim ended at one
-        self.hunt_until = 0.0
-        self.blocked_since: float | None = None  # there are entries, behind a hole
-        self.due_at = 0.0  # when an entry on its own is due, by the monotonic clock
-        self.was_alone = False  # what was claimed last were entries on their own
-        self.waits_for_keys = False  # what is due waits for another one of its key
-        self.freed_keys: set[str] = set()  # of entries on their own that have ended since the last claim of such
-        self.searches_at = 0.0  # when entries on their own may be searched from the beginning again
-        self.searched_to = 0  # the position at which the last search had found enough; 0 if it came to the end
-        self.asked: uuid.UUID | None = None  # the token of a claim that has not been answered
-        self.done: deque[Range] = deque()  # handled, to be freed by the next claim
-        self.ended: deque[Ended] = deque()
+        self.epoch = ""  # identifies the incarnation of the log that `fence` describes
+        self.failures = 0  # consecutive failures of this group's statements
+        self.backoff_until = 0.0
+        self.has_expired_range = False  # a range's lease has expired, so it can be reclaimed
+        self.may_have_work = True  # the next claim may find entries
+        self.at_gap = False  # the last claim stopped at an uncommitted position
+        self.fast_poll_until = 0.0
+        self.blocked_since: float | None = None  # since when entries have been waiting behind a gap
+        self.due_at = 0.0  # monotonic time at which the next retry entry is due
+        self.claimed_retries_last = False  # the last claim took retry entries, not a range
+        self.waits_for_keys = False  # the due retry entries wait for earlier ones with the same key
+        self.freed_keys: set[str] = set()  # keys of the retry entries that ended since the last search
+        self.next_full_search = 0.0  # when retry entries may next be searched from the start
+        self.searched_to = 0  # where the last search reached its limit; 0 if it reached the end
+        self.pending_token: uuid.UUID | None = None  # the token of a claim whose reply has not arrived
+        self.done: deque[Range] = deque()  # handled ranges, which the next claim commits
+        self.ended: deque[WorkResult] = deque()
         self._watch = watch
-        self._armed = armed
-        self._told = told
+        self._on_deadline_set = on_deadline_set
+        self._on_result = on_result
         self._lock = threading.Lock()
-        self._jobs: SimpleQueue[Job | None] = SimpleQueue()
+        self._items: SimpleQueue[WorkItem | None] = SimpleQueue()
         self._held: set[Range | Alone] = set()
         self._waiting = 0
         self._busy = False
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
 
-    # --- what it holds --------------------------------------------------------------------------------
+    # --- held ranges and retry entries ------------------------------------------------------------------
 
     @property
-    def room(self) -> int:
+    def capacity(self) -> int:
         """Return how many ranges to claim now."""
-        return max(0, AHEAD + 1 - self._waiting - self._busy)
+        return max(0, PREFETCH_RANGES + 1 - self._waiting - self._busy)
 
     @property
     def busy(self) -> bool:
-        """Return whether a handler runs, or its outcome waits to be written."""
+        """Return whether an item is queued or running, or its result has not been written."""
         return self._busy or bool(self._waiting) or bool(self.ended)
 
     def held(self) -> list[Range | Alone]:
-        """Return what this process holds of the group; from any thread."""
+        """Return the ranges and retry entries that this process holds for the group. Thread-safe."""
         with self._lock:
             return list(self._held)
 
-    def put(self, job: Job) -> None:
-        """Let the thread handle a job; if the system refuses the thread nothing is held, and the lease lapses."""
+    def put(self, item: WorkItem) -> None:
+        """Queue an item for the handler thread. If the thread cannot be started, raise and let the item's lease expire."""
         if self._thread is None:
             name = f"pgbus-{self.consumer.name}"
             thread = threading.Thread(target=self._work, name=name, daemon=True)
             thread.start()
             self._thread = thread
         with self._lock:
-            self._held.add(job.what)
+            self._held.add(item.lease)
             self._waiting += 1
-        proxy_renewals.report_ranges(self.consumer.name, [one for what in self.held() for one in what.holds])
-        if time.monotonic() - job.what.confirmed_at > job.what.lasts:  # It expired before the supervisor knew of it.
-            job.what.superseded = True
-        self._jobs.put(job)
+        proxy_renewals.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
+        # The lease expired before it was reported to the supervisor.
+        if time.monotonic() - item.lease.confirmed_at > item.lease.lasts:
+            item.lease.superseded = True
+        self._items.put(item)
 
-    def drop(self, what: Range | Alone) -> None:
-        """Forget what is committed, handed back or lost."""
+    def drop(self, lease: Range | Alone) -> None:
+        """Stop tracking a lease that was committed, released or lost."""
         with self._lock:
-            self._held.discard(what)
+            self._held.discard(lease)
 
     def forget_server(self) -> None:
-        """Forget the ids and positions learnt from a server: its successor may have issued them for something else."""
+        """Discard cached ids and positions after a failover. The new server may have reused them."""
         self.group = None
         self.claimed = self.searched_to = 0
-        self.due_at = self.searches_at = 0.0
+        self.due_at = self.next_full_search = 0.0
         self.blocked_since = None
-        self.lapsed = self.at_hole = self.waits_for_keys = False
+        self.has_expired_range = self.at_gap = self.waits_for_keys = False
 
     def stop(self) -> None:
-        """Begin nothing more, and leave what has not begun."""
+        """Start no more handler calls. Items that have not started are released."""
         self._stopping.set()
 
     def end(self) -> None:
-        """Let the thread end when it has nothing to do."""
-        self._jobs.put(None)
+        """Make the handler thread exit after the queued items."""
+        self._items.put(None)
 
-    # --- the thread -----------------------------------------------------------------------------------
+    # --- the handler thread -----------------------------------------------------------------------------
 
     def stopping(self) -> bool:
-        """Return whether to begin nothing more."""
+        """Return whether `stop()` was called."""
         return self._stopping.is_set()
 
     def wait(self) -> bool:
-        """Wait a moment; return False if the process stops."""
-        return not self._stopping.wait(LOOK_AGAIN)
+        """Sleep briefly. Return False if the process is stopping."""
+        return not self._stopping.wait(KEY_CHECK_SECONDS)
 
     @contextlib.contextmanager
     def limited(self, held: Range | Alone, timeout: float | None) -> Iterator[None]:
-        """Let the run inside be interrupted: after `timeout` seconds, or when its lease is lost."""
+        """Interrupt the enclosed handler call after `timeout` seconds, or when its lease is lost."""
         self._watch.arm(held, timeout)
         if timeout is not None:
-            self._armed()
+            self._on_deadline_set()
         try:
             yield
         finally:
@@ -166,9 +169,9 @@ class Lane:
 
     @contextlib.contextmanager
     def awaited(self, held: Range | Alone, timeout: float | None) -> Iterator[None]:
-        """Let the process end if the async run inside goes on past its hard limit."""
+        """End the process if the enclosed async handler call runs past its hard limit."""
         try:
-            with self._watch.awaiting(held, timeout, self._armed):
+            with self._watch.awaiting(held, timeout, self._on_deadline_set):
                 yield
         finally:
             tidy_after_call()
@@ -176,40 +179,41 @@ class Lane:
     def _work(self) -> None:
         adopt_thread()
         with contextlib.suppress(Exception):
-            caches.all()  # Each call has a copy of this context: made there, each would connect anew.
-        while (job := self._next()) is not None:
+            # Create the cache clients now. Each handler call gets a copy of this context and would otherwise reconnect.
+            caches.all()
+        while (item := self._next()) is not None:
             began = time.monotonic()
             handled: Handled | str | None = None
             try:
                 tidy(idle=False)
-                handled = self._handle(job)
-            except BaseException as error:  # The next range needs this thread.
+                handled = self._handle(item)
+            except BaseException as error:  # The thread must survive for the next item.
                 announce(f"stream {self.consumer.name}", error)
-            self.ended.append(Ended(job, handled, time.monotonic() - began))
+            self.ended.append(WorkResult(item, handled, time.monotonic() - began))
             self._busy = False
-            self._told()
+            self._on_result()
         self._busy = False
         connections.close_all()
 
-    def _next(self) -> Job | None:
-        if self._jobs.empty():
+    def _next(self) -> WorkItem | None:
+        if self._items.empty():
             with contextlib.suppress(Exception):
                 tidy(idle=True)
-        job = self._jobs.get()
+        item = self._items.get()
         self._busy = True
         with self._lock:
-            self._waiting -= job is not None
-        return job
+            self._waiting -= item is not None
+        return item
 
-    def _handle(self, job: Job) -> Handled | str | None:
-        what = job.what
-        if isinstance(what, Range):
-            if what.is_lost:
-                return Handled(upto=what.low, lost=True)
+    def _handle(self, item: WorkItem) -> Handled | str | None:
+        lease = item.lease
+        if isinstance(lease, Range):
+            if lease.is_lost:
+                return Handled(upto=lease.low, lost=True)
             if self.stopping():
-                return Handled(upto=what.low)
-            return handling.handle(self.consumer, what, self, job.keys)
-        if self.stopping() and not what.is_lost:
-            retry_entries.hand_back(what)
+                return Handled(upto=lease.low)
+            return handling.handle(self.consumer, lease, self, item.keys)
+        if self.stopping() and not lease.is_lost:
+            retry_entries.hand_back(lease)
             return None
-        return retries.handle_alone(self.consumer, what, self)
+        return retries.handle_alone(self.consumer, lease, self)

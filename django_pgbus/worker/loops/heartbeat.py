@@ -1,4 +1,4 @@
-"""The heartbeat: renews what this process holds and says that it lives, on a connection of its own."""
+"""The heartbeat thread. It renews this process's leases and updates its worker row, on a dedicated connection."""
 
 from __future__ import annotations
 
@@ -21,15 +21,16 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.connected import ConnectedLoop
 
-OFFICE = "dispatcher"
+LEADER_ROLE = "dispatcher"
 
 
-class Heart(ConnectedLoop):
+class HeartbeatLoop(ConnectedLoop):
     """
-    One statement for all leases, one for its own row.
+    Each heartbeat renews all job leases in one statement and updates the worker row in another.
 
-    Deliveries that were not confirmed for one lease, by the monotonic clock counted from before a beat was sent,
-    are treated as superseded: whoever cannot reach the database cannot know.
+    A job whose lease has not been confirmed for one lease period is treated as superseded, because a process that cannot
+    reach the database cannot know whether another worker has claimed it. The period is measured on the monotonic clock,
+    from just before the last successful renewal was sent.
     """
 
     part = "heart"
@@ -43,17 +44,17 @@ class Heart(ConnectedLoop):
         name: str,
         held: Held,
         status: Callable[[], dict[str, Any]],
-        superseded: Callable[[Delivery], None],
-        discarded: Callable[[Delivery], None],
-        beaten: Callable[[bool], None],
-        elected: Callable[[], None] = lambda: None,
-        silent: Callable[[], None] = lambda: None,
-        renew_more: Callable[[], None] = lambda: None,
-        give_up_more: Callable[[], None] = lambda: None,
+        on_superseded: Callable[[Delivery], None],
+        on_discarded: Callable[[Delivery], None],
+        on_heartbeat: Callable[[bool], None],
+        on_elected: Callable[[], None] = lambda: None,
+        on_unresponsive: Callable[[], None] = lambda: None,
+        renew_stream_leases: Callable[[], None] = lambda: None,
+        expire_stream_leases: Callable[[], None] = lambda: None,
         on_schedules_seen: Callable[[bool], None] = lambda has_schedules: None,
         streams: str = "",
     ) -> None:
-        # What is not confirmed in time is given up by this thread, which must not wait for a host that does not answer.
+        # This thread expires unconfirmed leases, so it must not hang on a host that does not respond.
         patience = max(1.0, min(PATIENCE, plan.beat / 2))
         super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), patience=patience)
         self._plan = plan
@@ -62,94 +63,96 @@ class Heart(ConnectedLoop):
         self._name = name
         self._held = held
         self._status = status
-        self._superseded = superseded
-        self._discarded = discarded
-        self._beaten = beaten
-        self._elected = elected
-        self._silent = silent
-        self._beaten_at = float("inf")
-        self._renew_more = renew_more
-        self._give_up_more = give_up_more
+        self._on_superseded = on_superseded
+        self._on_discarded = on_discarded
+        self._on_heartbeat = on_heartbeat
+        self._on_elected = on_elected
+        self._on_unresponsive = on_unresponsive
+        self._last_heartbeat_at = float("inf")
+        self._renew_stream_leases = renew_stream_leases
+        self._expire_stream_leases = expire_stream_leases
         self._on_schedules_seen = on_schedules_seen
         self._streams = streams
         self.is_dispatcher = False
         self.alive = False
 
     def connected(self) -> None:
-        """Let no statement take longer than half a beat; what cannot be renewed in that time is tried again."""
+        """Limit each statement to half a heartbeat interval. A renewal that takes longer fails and is retried."""
         PIN_PLANS.hold()
         IMPATIENT.hold(milliseconds=str(int(self._plan.beat * 500)))
 
     def work(self) -> float:
-        """Beat once."""
+        """Send one heartbeat."""
         began = time.monotonic()
         beat = heartbeat.renew(self._held, self._plan.lease)
         for delivery in beat.superseded:
-            self._lose(delivery)
+            self._on_superseded(delivery)
         for delivery in beat.discarded:
-            self._discarded(delivery)
-        self._renew_more()
+            self._on_discarded(delivery)
+        self._renew_stream_leases()
         was_dispatcher = self.is_dispatcher
-        self._say_so()
-        self._give_up_unconfirmed()
-        self._beaten_at = time.monotonic()
+        self._write_heartbeat()
+        self._expire_unconfirmed()
+        self._last_heartbeat_at = time.monotonic()
         self.alive = True
-        self._beaten(True)
-        if self.is_dispatcher and not was_dispatcher:  # Only now: it sweeps while this heart is alive.
-            self._elected()
+        self._on_heartbeat(True)
+        if self.is_dispatcher and not was_dispatcher:  # After setting `alive`, which the dispatcher requires.
+            self._on_elected()
         return began + self._plan.beat - time.monotonic()
 
     def on_error(self, error: BaseException) -> float:
-        """Lose what has been silent for a lease, and try again soon."""
+        """Expire the leases that have been unconfirmed for too long, and retry soon."""
         self.alive = False
-        self._give_up_unconfirmed()
-        self._beaten(False)
+        self._expire_unconfirmed()
+        self._on_heartbeat(False)
         return min(super().on_error(error), self._plan.beat / 4)
 
     def check(self) -> float:
         """
-        Lose what has been silent for a lease, and return the seconds until the next check; from another thread.
+        Expire the leases that have been unconfirmed for too long, and return the seconds until the next check.
 
-        A pooler without its server acknowledges a beat and does not answer: no timeout ends that wait.
+        The deadline thread calls this, because the heartbeat thread can hang: a pooler that has lost its server accepts a
+        statement and never replies, and no timeout ends that wait.
         """
-        if self.alive and time.monotonic() - self._beaten_at > self._plan.lease:
+        if self.alive and time.monotonic() - self._last_heartbeat_at > self._plan.lease:
             self.alive = False
-            self._silent()
-            self.wake()  # If the answer came just now, another beat takes that back.
-        self._give_up_unconfirmed()
+            self._on_unresponsive()
+            self.wake()  # If the reply has just arrived, the next heartbeat sets `alive` again.
+        self._expire_unconfirmed()
         return self._plan.beat / 10
 
     def leave(self) -> None:
-        """Take this process off the list of workers; called in the thread of the heart."""
+        """Delete this process's worker row and release its leadership. Call this in the heartbeat thread."""
         if self._connection is None:
             return
         try:
-            self._resign()
+            self._deregister()
         except Exception as error:
             if not is_connection_loss(error):
                 raise
-            self.disconnect()  # It was lost since the last beat.
+            self.disconnect()  # The connection was lost after the last heartbeat.
             self.connect()
-            self._resign()
+            self._deregister()
 
-    def _resign(self) -> None:
+    def _deregister(self) -> None:
         sql.LEAVE.count(worker=self._worker)
         if self.is_dispatcher:
             sql.RESIGN.count(worker=self._worker)
 
     def run(self) -> None:
-        """Beat until `stop`, then leave the list."""
+        """Send heartbeats until `stop()` is called, then delete the worker row."""
         try:
             super(ConnectedLoop, self).run()
             try:
                 self.leave()
             except Exception as error:
-                if not is_connection_loss(error):  # Without the database its silence tells.
+                # If the database is unreachable, the missed heartbeats show that this worker is gone.
+                if not is_connection_loss(error):
                     signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         finally:
             self.disconnect()
 
-    def _say_so(self) -> None:
+    def _write_heartbeat(self) -> None:
         row = sql.BEAT.row(
             id=self._worker,
             supervisor=self._supervisor,
@@ -164,23 +167,20 @@ class Heart(ConnectedLoop):
             **self._status(),
         )
         self._on_schedules_seen(row.has_schedules)
-        was = self.is_dispatcher
+        was_dispatcher = self.is_dispatcher
         if row.is_vacant and not row.is_dispatcher:
             term = f"{self._plan.lease} seconds"
-            self.is_dispatcher = bool(sql.RUN_FOR_OFFICE.rows(office=OFFICE, worker=self._worker, term=term))
+            self.is_dispatcher = bool(sql.RUN_FOR_OFFICE.rows(office=LEADER_ROLE, worker=self._worker, term=term))
         else:
             self.is_dispatcher = row.is_dispatcher
-        if self.is_dispatcher and not was:
+        if self.is_dispatcher and not was_dispatcher:
             signals.elected.send_robust(sender=type(self), worker=self._worker)
 
-    def _give_up_unconfirmed(self) -> None:
+    def _expire_unconfirmed(self) -> None:
         lease = self._plan.lease
-        silent_since = time.monotonic() - lease
+        cutoff = time.monotonic() - lease
         for delivery in self._held.all():
-            if proxy_renewals.last_confirmed(delivery.confirmed_at, lease) < silent_since and not delivery.superseded:
+            if proxy_renewals.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
                 delivery.superseded = True
-                self._lose(delivery)
-        self._give_up_more()
-
-    def _lose(self, delivery: Delivery) -> None:
-        self._superseded(delivery)
+                self._on_superseded(delivery)
+        self._expire_stream_leases()

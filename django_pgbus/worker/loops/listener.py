@@ -1,4 +1,4 @@
-"""Waiting for wake-ups, in a thread and on a session of its own."""
+"""The thread that receives PostgreSQL notifications, on a dedicated connection."""
 
 from __future__ import annotations
 
@@ -11,68 +11,74 @@ from django_pgbus.postgres.listen import Listener as Session
 from django_pgbus.worker.loops.base import Loop
 from django_pgbus.worker.shutdown import Demands
 
-TEST_EVERY: Final = 60.0  # seconds
-WAIT: Final = 3600.0
+SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # seconds
+MAX_WAIT_SECONDS: Final = 3600.0
 
 
-class Listener(Loop):
-    """Hands on what arrives; after any loss it listens anew and lets the consumer look for what it missed."""
+class ListenLoop(Loop):
+    """
+    Passes notifications to `on_notifications`.
+
+    `on_connected` is called after every connect, so that the other loops can poll for anything they missed.
+    """
 
     part = "listener"
 
-    def __init__(self, hand_on: Callable[[list[Any]], None], catch_up: Callable[[], None]) -> None:
+    def __init__(self, on_notifications: Callable[[list[Any]], None], on_connected: Callable[[], None]) -> None:
         super().__init__()
         self._session = Session()
-        self._hand_on = hand_on
-        self._catch_up = catch_up
-        self._interrupt = Demands()  # ends the wait of this thread; its signals are never installed
+        self._on_notifications = on_notifications
+        self._on_connected = on_connected
+        self._interrupt = Demands()  # only used to interrupt the wait; it installs no signal handlers
         self._next_test = 0.0
-        self.hears: bool | None = None
+        self.is_receiving: bool | None = None
 
     def step(self) -> float:
-        """Wait for what arrives; test now and then whether anything can."""
+        """Wait for notifications, and test periodically that they still arrive."""
         if not self._session.connected:
-            self.hears = None
+            self.is_receiving = None
             self._session.open()
-            self._catch_up()
+            self._on_connected()
             self._next_test = 0.0
         now = time.monotonic()
         if now >= self._next_test:
-            self._test()
-            self._next_test = now + TEST_EVERY
-            return 0.0  # It works (again): that is not to be told with the next message only.
-        messages = self._session.wait(min(WAIT, self._next_test - time.monotonic()), self._interrupt.fileno())
+            self._self_test()
+            self._next_test = now + SELF_TEST_INTERVAL_SECONDS
+            return 0.0  # End the step, so that a recovery is reported now and not with the next notification.
+        messages = self._session.wait(
+            min(MAX_WAIT_SECONDS, self._next_test - time.monotonic()), self._interrupt.fileno()
+        )
         self._interrupt.settle()
         self._deliver(messages)
         return 0.0
 
     def on_error(self, error: BaseException) -> float:
-        """Drop the session; the next step opens a new one."""
+        """Close the connection. The next step opens a new one."""
         self._session.close()
-        self.hears = None
+        self.is_receiving = None
         return super().on_error(error)
 
     def stop(self) -> None:
-        """End the wait too."""
+        """Stop the loop and interrupt its wait for notifications."""
         super().stop()
         self._interrupt.poke()
 
     def run(self) -> None:
-        """Listen until `stop`; the session is closed by the thread that owns it."""
+        """Listen until `stop()` is called, then close the connection in the thread that owns it."""
         try:
             super().run()
         finally:
             self._session.close()
 
-    def _test(self) -> None:
-        heard, others = self._session.hears_itself()
+    def _self_test(self) -> None:
+        received, others = self._session.hears_itself()
         self._deliver(others)
-        if heard and self.hears is False:
+        if received and self.is_receiving is False:
             signals.listener_hears.send_robust(sender=type(self))
-        elif not heard and self.hears is not False:
+        elif not received and self.is_receiving is not False:
             signals.listener_deaf.send_robust(sender=type(self))
-        self.hears = heard
+        self.is_receiving = received
 
     def _deliver(self, messages: list[Any]) -> None:
         if messages:
-            self._hand_on(messages)
+            self._on_notifications(messages)

@@ -1,4 +1,4 @@
-"""A lost database, as one process has it: said once by whichever part finds out first, and once when all have it back."""
+"""Report a database outage once per process: when the first loop loses its connection, and when the last one recovers."""
 
 from __future__ import annotations
 
@@ -14,43 +14,43 @@ if TYPE_CHECKING:
 
 
 class Outage:
-    """Which parts of a process are without their database; shared by its loops."""
+    """Tracks which loops have lost their database connection. All loops of a process share one instance."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._without: set[Loop] = set()
+        self._disconnected: set[Loop] = set()
         self._since = float("-inf")
 
     def begins(self, loop: Loop, error: BaseException) -> None:
         """
-        Take note that this loop has lost its connection, and announce the outage if it is the first.
+        Record that `loop` has lost its connection, and send `database_lost` if it is the first loop to do so.
 
-        A connection that is older than the last outage was lost in it, though it is only used again now. One that
-        gave no answer is announced all the same, since it has held up its loop.
+        A connection opened before the previous outage broke during that outage, even if the loop notices only now, so it
+        is not reported again. The exception is a connection that hung without replying, because that delayed the loop.
         """
         with self._lock:
             unanswered = isinstance(error.__cause__ or error, NoAnswer)
-            if not self._without and loop.connected_since < self._since and not unanswered:
+            if not self._disconnected and loop.connected_since < self._since and not unanswered:
                 return
-            first = not self._without
-            self._without.add(loop)
+            first = not self._disconnected
+            self._disconnected.add(loop)
             if first:
                 self._since = time.monotonic()
         if first:
             signals.database_lost.send_robust(type(loop), part=loop.part, exception=error)
 
     def ends(self, loop: Loop) -> None:
-        """Take note that this loop has it back, and announce that if it was the last."""
+        """Record that `loop` has reconnected, and send `database_back` if it was the last loop to do so."""
         with self._lock:
-            if loop not in self._without:
+            if loop not in self._disconnected:
                 return
-            self._without.discard(loop)
-            last = not self._without
+            self._disconnected.discard(loop)
+            last = not self._disconnected
             seconds = time.monotonic() - self._since
         if last:
             signals.database_back.send_robust(type(loop), part=loop.part, seconds=seconds)
 
     def leave(self, loop: Loop) -> None:
-        """Forget a loop that needs no database any more: it cannot say that it is back."""
+        """Stop tracking a loop that no longer needs a connection and would therefore never reconnect."""
         with self._lock:
-            self._without.discard(loop)
+            self._disconnected.discard(loop)

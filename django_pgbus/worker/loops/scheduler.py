@@ -15,7 +15,7 @@ from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.loops.base import LONGEST_WAIT
+from django_pgbus.worker.loops.base import MAX_WAIT_SECONDS
 from django_pgbus.worker.loops.connected import ConnectedLoop
 
 MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
@@ -47,7 +47,7 @@ class Scheduler(ConnectedLoop):
         self.burst_done_at: float | None = None  # by the monotonic clock
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
-        """Take note of whether any schedule exists. Each heartbeat reports that, from its own thread."""
+        """Record whether any schedule exists. Each heartbeat reports that, from its own thread."""
         # A heartbeat that began before the first schedule was committed must not undo its notification.
         has_rows, self._notified = has_rows or self._notified, False
         before, self._table_has_rows = self._table_has_rows, has_rows
@@ -72,7 +72,7 @@ class Scheduler(ConnectedLoop):
         self.outage.leave(self)
         if self._plan.burst and self._table_has_rows is not None:
             self._end_burst()
-        return LONGEST_WAIT
+        return MAX_WAIT_SECONDS
 
     def connected(self) -> None:
         """Prefer indexes whatever the statistics say, and renew the code version first."""

@@ -1,9 +1,9 @@
 """
-Following the streams of this process, in one thread and on one connection.
+The loop that claims stream ranges for this process, in one thread and on one connection.
 
-Each round: write what became of ranges, claim for whoever has room, look around. A look is one statement for all groups,
-which only reads. The next range is claimed while the last one is handled, and a claim frees the range before: so a busy
-group costs one statement a range.
+Each round writes the handlers' results, probes the streams if a probe is due, and claims for every consumer group with
+free capacity. A probe is one read-only statement for all groups. The next range is claimed while the current one is being
+handled, and each claim also commits the previous range. A busy group therefore costs one statement per range.
 """
 
 from __future__ import annotations
@@ -28,31 +28,33 @@ from django_pgbus.streams.consuming.leases import TAKEN_APART_AFTER, Failure, Le
 from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.loops.base import FIRST_BACKOFF, backoff
+from django_pgbus.worker.loops.base import FIRST_BACKOFF_SECONDS, backoff
 from django_pgbus.worker.loops.connected import ConnectedLoop
-from django_pgbus.worker.loops.group_runner import Ended, Job, Lane
+from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem, WorkResult
 
-HUNT: Final = 0.055  # seconds of looking on after a wake-up: a producer that has just woken does not wake again
-HUNT_PAUSE: Final = 0.015
-HUNT_PAUSE_AFTER_A_FIND: Final = 0.004
-BLOCKED: Final = (0.005, 0.25)  # seconds between looks at a hole: a twentieth of how long it is there, within these
-# A process that follows streams and nothing else stays within one and a half statements a second.
-RARER: Final = 1.25  # intervals between two looks that nothing has asked for
-ALONE: Final = 20  # entries on their own, claimed at once
-SLOW_SEARCH: Final = 0.02  # seconds; one for entries on their own that takes longer has passed over a key's backlog
-SEARCH_RESTS: Final = 10  # times as long as it took, but
-LONGEST_SEARCH_REST: Final = 2.0  # seconds at most: it may have waited for somebody's lock
-CHECK: Final = 60.0  # seconds between looks at whether the logs are as they should be
-DECLARE_AGAIN: Final = 15.0
-LONGEST_REST: Final = 15.0  # seconds that a group is left alone whose statements fail
-ROLL: Final = 1.0  # seconds between two writes of how far a group is done
+# Producers suppress notifications that closely follow one another, so keep probing this long after each one.
+FAST_POLL_SECONDS: Final = 0.055
+FAST_POLL_PAUSE_SECONDS: Final = 0.015
+PAUSE_AFTER_CLAIM_SECONDS: Final = 0.004
+# A gap is probed at intervals of a twentieth of its age, within these bounds.
+GAP_PROBE_BOUNDS_SECONDS: Final = (0.005, 0.25)
+# Idle probes are this many poll intervals apart, which keeps a streams-only process within 1.5 statements a second.
+IDLE_POLL_FACTOR: Final = 1.25
+MAX_RETRY_ENTRIES_PER_CLAIM: Final = 20
+SLOW_SEARCH_SECONDS: Final = 0.02  # a slower search for retry entries has skipped over one key's backlog
+SEARCH_BACKOFF_FACTOR: Final = 10  # after a slow search, wait this many times its duration
+MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0  # the search may have been slow only because it waited for a lock
+LOG_CHECK_SECONDS: Final = 60.0  # between checks of the log tables' configuration
+DECLARE_RETRY_SECONDS: Final = 15.0
+MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # for a consumer group whose statements keep failing
+PROGRESS_WRITE_SECONDS: Final = 1.0  # between writes of the position up to which a group is done
 
-# What is lost by a crash of the server are claims and commits of ranges: those are handled again, as after any crash.
-RELAXED = SessionSettings(sql="SELECT set_config('synchronous_commit', 'off', false)")
+# A server crash can lose recent claims and commits of ranges. Those ranges are handled again, as after a worker crash.
+ASYNC_COMMIT = SessionSettings(sql="SELECT set_config('synchronous_commit', 'off', false)")
 
 
-class Follower(ConnectedLoop):
-    """Fills the lanes; `drain` empties them again."""
+class StreamLoop(ConnectedLoop):
+    """Claims ranges and retry entries, passes them to the group runners and writes the results."""
 
     part = "follower"
 
@@ -63,391 +65,402 @@ class Follower(ConnectedLoop):
         worker: uuid.UUID,
         consumers: Sequence[Consumer],
         watch: Watch,
-        armed: Callable[[], None],
-        told: Callable[[], None],
-        lost: Callable[[], None],
+        on_deadline_set: Callable[[], None],
+        on_progress: Callable[[], None],
+        on_lease_lost: Callable[[], None],
     ) -> None:
         super().__init__()
         self._plan = plan
         self._worker = worker
-        self._lanes = [Lane(consumer.decorated(), watch, armed, self.wake) for consumer in consumers]
-        self._told = told
-        self._lost = lost
+        self._runners = [GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake) for consumer in consumers]
+        self._on_progress = on_progress
+        self._on_lease_lost = on_lease_lost
         self._system = ""
         self._server: str | None = None
-        self._notes: deque[int] = deque()
-        self._next_look = 0.0
-        self._looked_at = 0.0
+        self._notifications: deque[int] = deque()
+        self._next_probe = 0.0
+        self._probed_at = 0.0
         self._next_check = 0.0
-        self._next_roll = float("inf")
+        self._next_progress_write = float("inf")
         self._declare_at = 0.0
         self._draining = False
         self.drained = self.idle = not consumers
-        self.empty_at = 0.0 if consumers else float("inf")  # when the last look began that found nothing
-        self.failed = 0  # entries that failed
+        self.empty_at = 0.0 if consumers else float("inf")  # start of the last probe that found nothing
+        self.failed = 0  # number of failed entries
         self.may_claim = True
 
-    # --- from other threads ---------------------------------------------------------------------------
+    # --- called from other threads ----------------------------------------------------------------------
 
-    def hear(self, streams: list[int]) -> None:
-        """Take note that something was appended to these streams."""
-        if self._lanes and not self._draining:  # Else nobody reads them.
-            self._notes.extend(streams)
+    def on_notifications(self, streams: list[int]) -> None:
+        """Record that entries were appended to the streams with these ids."""
+        if self._runners and not self._draining:  # Otherwise they would pile up unread.
+            self._notifications.extend(streams)
             self.wake()
 
     def catch_up(self) -> None:
-        """Look at everything once: notifications may have been missed."""
-        self._next_look = 0.0
+        """Probe all groups once, because notifications may have been missed."""
+        self._next_probe = 0.0
         self.wake()
 
     def drain(self) -> None:
-        """Stop claiming, and let handlers end after the entry or batch they are at; `drained` says when."""
+        """Stop claiming, and stop each handler after its current entry or batch. `drained` becomes True afterwards."""
         self._draining = True
-        for lane in self._lanes:
-            lane.stop()
+        for runner in self._runners:
+            runner.stop()
         self.wake()
 
     @property
     def names(self) -> str:
-        """Return the groups it follows, as people write them."""
-        return ", ".join(sorted(lane.consumer.name for lane in self._lanes))
+        """Return the names of this process's consumer groups, separated by commas."""
+        return ", ".join(sorted(runner.consumer.name for runner in self._runners))
 
     @property
     def busy(self) -> int:
-        """Return how many handlers run."""
-        return sum(lane.busy for lane in self._lanes)
+        """Return the number of consumer groups that have work in progress."""
+        return sum(runner.busy for runner in self._runners)
 
     def renew(self) -> None:
-        """Renew what this process holds, and have stopped what it has lost; from any thread."""
-        held = [what for lane in self._lanes for what in lane.held()]
+        """Renew the stream leases of this process, and interrupt the handlers whose leases were lost. Thread-safe."""
+        held = [lease for runner in self._runners for lease in runner.held()]
         if not held:
             return
         sent = time.monotonic()
-        holds = {what: what.holds for what in held}
+        holds = {lease: lease.holds for lease in held}
         gone = leases.renew([one for ones in holds.values() for one in ones], self._plan.lease)
-        for what in held:
-            if not gone.isdisjoint(holds[what]):
-                what.superseded = True
+        for lease in held:
+            if not gone.isdisjoint(holds[lease]):
+                lease.superseded = True
             else:
-                what.confirmed_at = sent
+                lease.confirmed_at = sent
         if gone:
-            self._lost()
+            self._on_lease_lost()
 
-    def give_up_unconfirmed(self) -> None:
-        """Count as lost what no beat has renewed for a lease."""
-        overdue = [what for lane in self._lanes for what in lane.held() if what.is_lost and not what.superseded]
-        for what in overdue:
-            what.superseded = True
+    def expire_unconfirmed(self) -> None:
+        """Mark as lost every lease that no heartbeat has renewed in time."""
+        overdue = [
+            lease for runner in self._runners for lease in runner.held() if lease.is_lost and not lease.superseded
+        ]
+        for lease in overdue:
+            lease.superseded = True
         if overdue:
-            self._lost()
+            self._on_lease_lost()
 
-    # --- the round ------------------------------------------------------------------------------------
+    # --- the loop's own thread --------------------------------------------------------------------------
 
     def connected(self) -> None:
-        """Pin the plans, and conclude nothing from before: observations hold on the server they were made on."""
-        server = sql.SERVER.row().server  # First: if it changes during the checks, the next look notices.
+        """Pin the query plans and discard earlier observations, which are valid only for the server they came from."""
+        server = sql.SERVER.row().server  # Read first, so that the next probe detects a failover during the checks.
         self._system = check_session()
         PIN_PLANS.hold()
-        RELAXED.hold()
+        ASYNC_COMMIT.hold()
         if self._server not in {None, server}:
             self._forget_server()
         self._server = server
-        for lane in self._lanes:
-            lane.fence.forget()
-            lane.fence.server = server
-            lane.hungry = True
-            lane.rests_until = 0.0
-        if self._declare_at < float("inf"):  # It was lost while they were looked for.
+        for runner in self._runners:
+            runner.fence.forget()
+            runner.fence.server = server
+            runner.may_have_work = True
+            runner.backoff_until = 0.0
+        if self._declare_at < float("inf"):  # The connection was lost before all groups were found.
             self._declare_at = 0.0
-        # One that was killed may have ended ranges, and not written that they are done with.
-        self._next_look = self._next_check = self._next_roll = 0.0
+        # A killed worker may have committed ranges without recording the group's progress.
+        self._next_probe = self._next_check = self._next_progress_write = 0.0
 
     def _forget_server(self) -> None:
         """Look up the groups again, and stop the handlers whose leases did not reach the new server."""
         logs.forget()
         self._declare_at = 0.0
-        for lane in self._lanes:
-            lane.forget_server()
+        for runner in self._runners:
+            runner.forget_server()
         self.renew()
 
     def run(self) -> None:
-        """Follow until `stop`, then let the threads of the lanes end when they have nothing to do."""
+        """Run until `stop()` is called, then let each handler thread exit after its queued items."""
         try:
             super().run()
         finally:
-            for lane in self._lanes:
-                lane.end()
+            for runner in self._runners:
+                runner.end()
 
     def step(self) -> float:
-        """Do nothing, and connect to nothing, where there is no group to follow."""
-        return super().step() if self._lanes else 3600.0
+        """Do one round. A process without consumer groups does nothing and opens no connection."""
+        return super().step() if self._runners else 3600.0
 
     def work(self) -> float:
-        """Do one round."""
+        """Do one round and return the seconds to wait before the next."""
         self._find_groups()
-        for lane in self._lanes:
-            self._apart(lane, self._settle)
+        for runner in self._runners:
+            self._run_isolated(runner, self._settle)
         if self._draining:
             return self._finish()
-        self._read_notes()
+        self._read_notifications()
         self._check_logs()
         began = time.monotonic()
-        looked_in_vain = began >= self._next_look and not self._look()
+        found_nothing = began >= self._next_probe and not self._probe()
         claimed = False
-        for lane in self._lanes:
-            claimed |= self._apart(lane, self._go_on)
-        if looked_in_vain and not claimed:
-            self.idle = not any(lane.busy or lane.done for lane in self._lanes)
+        for runner in self._runners:
+            claimed |= self._run_isolated(runner, self._advance)
+        if found_nothing and not claimed:
+            self.idle = not any(runner.busy or runner.done for runner in self._runners)
             self.empty_at = began
         self._roll_forward()
         if claimed:
-            self._next_look = min(self._next_look, time.monotonic() + HUNT_PAUSE_AFTER_A_FIND)
+            self._next_probe = min(self._next_probe, time.monotonic() + PAUSE_AFTER_CLAIM_SECONDS)
             return 0.0
-        return self._pause()
+        return self._seconds_until_work()
 
-    def _apart(self, lane: Lane, step: Callable[[Lane], bool]) -> bool:
-        """Do a step for one group; where it fails, this group rests for a while, and the others go on."""
-        if time.monotonic() < lane.rests_until:
+    def _run_isolated(self, runner: GroupRunner, step: Callable[[GroupRunner], bool]) -> bool:
+        """Run `step` for one consumer group. If it fails, only that group backs off."""
+        if time.monotonic() < runner.backoff_until:
             return False
         try:
-            done = step(lane)
+            done = step(runner)
         except Exception as error:
             if self.is_loss(error):
                 raise
-            lane.failures += 1
-            lane.rests_until = time.monotonic() + backoff(lane.failures, first=FIRST_BACKOFF, longest=LONGEST_REST)
+            runner.failures += 1
+            runner.backoff_until = time.monotonic() + backoff(
+                runner.failures, first=FIRST_BACKOFF_SECONDS, longest=MAX_GROUP_BACKOFF_SECONDS
+            )
             signals.loop_failed.send_robust(
-                sender=type(self), part=f"{self.part} of {lane.consumer.name}", exception=error
+                sender=type(self), part=f"{self.part} of {runner.consumer.name}", exception=error
             )
             return False
         return done
 
-    def _settle(self, lane: Lane) -> bool:
-        self._find_lost_claim(lane)
-        while lane.ended:
-            self._write(lane, lane.ended[0])
-            lane.ended.popleft()
-            self._told()
+    def _settle(self, runner: GroupRunner) -> bool:
+        self._find_lost_claim(runner)
+        while runner.ended:
+            self._write(runner, runner.ended[0])
+            runner.ended.popleft()
+            self._on_progress()
         return False
 
-    def _go_on(self, lane: Lane) -> bool:
-        if lane.failures:  # A claim may be what fails.
-            self._free(lane)
-        claims = self.may_claim and lane.group is not None and not lane.refused and not lane.paused
-        claimed = claims and self._claim(lane)
-        if lane.done and not (claims and lane.hungry and lane.room):
-            self._free(lane)
-        lane.failures = 0
+    def _advance(self, runner: GroupRunner) -> bool:
+        if runner.failures:  # The claim may be the failing statement, so commit finished ranges without it.
+            self._commit_done(runner)
+        claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
+        claimed = claims and self._claim(runner)
+        if runner.done and not (claims and runner.may_have_work and runner.capacity):
+            self._commit_done(runner)
+        runner.failures = 0
         return claimed
 
-    def _pause(self) -> float:
-        """Return how long there is nothing to do."""
+    def _seconds_until_work(self) -> float:
+        """Return the seconds until any consumer group needs attention."""
         now = time.monotonic()
-        waits = [self._next_look - now, self._next_roll - now]
-        for lane in self._lanes:
-            if now < lane.rests_until:
-                waits.append(lane.rests_until - now)
+        waits = [self._next_probe - now, self._next_progress_write - now]
+        for runner in self._runners:
+            if now < runner.backoff_until:
+                waits.append(runner.backoff_until - now)
                 continue
-            if lane.room and self._looked_at < lane.hunt_until:  # The last look begins after its end.
-                waits.append(HUNT_PAUSE)
-            if lane.blocked_since is not None and lane.room:
-                shortest, longest = BLOCKED
-                waits.append(min(longest, max(shortest, (now - lane.blocked_since) / 20)))
-            if self.may_claim and lane.room and lane.group is not None:
-                waits.append(lane.due_at - now)
+            # The last probe must start after the fast-poll window has ended.
+            if runner.capacity and self._probed_at < runner.fast_poll_until:
+                waits.append(FAST_POLL_PAUSE_SECONDS)
+            if runner.blocked_since is not None and runner.capacity:
+                shortest, longest = GAP_PROBE_BOUNDS_SECONDS
+                waits.append(min(longest, max(shortest, (now - runner.blocked_since) / 20)))
+            if self.may_claim and runner.capacity and runner.group is not None:
+                waits.append(runner.due_at - now)
         wait = max(0.0, min(waits))
-        # The next round looks, whatever it was that it waited for.
-        self._next_look = min(self._next_look, now + wait)
+        # Whatever ends the wait, the next round starts with a probe.
+        self._next_probe = min(self._next_probe, now + wait)
         return wait
 
     def _find_groups(self) -> None:
-        """Write the groups of this code once, and find where their numbers stand; what is in the way is tried again."""
+        """Store this code's consumer groups and look up their ids. Retry later until all groups are found."""
         if time.monotonic() < self._declare_at:
             return
-        self._declare_at = time.monotonic() + DECLARE_AGAIN
-        for lane in self._lanes:
+        self._declare_at = time.monotonic() + DECLARE_RETRY_SECONDS
+        for runner in self._runners:
             try:
-                groups.declare([lane.consumer])
+                groups.declare([runner.consumer])
             except Exception as error:
                 if self.is_loss(error):
                     raise
                 signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
-        found = groups.stored([(lane.consumer.stream, lane.consumer.group) for lane in self._lanes])
-        for lane in self._lanes:
-            lane.group = found.get((lane.consumer.stream, lane.consumer.group))
-        if all(lane.group is not None for lane in self._lanes):
+        found = groups.stored([(runner.consumer.stream, runner.consumer.group) for runner in self._runners])
+        for runner in self._runners:
+            runner.group = found.get((runner.consumer.stream, runner.consumer.group))
+        if all(runner.group is not None for runner in self._runners):
             self._declare_at = float("inf")
 
     def _check_logs(self) -> None:
-        """Refuse groups whose log is not what the proof rests on."""
+        """Halt the groups whose log is misconfigured in a way that could make them skip entries."""
         if time.monotonic() < self._next_check:
             return
-        self._next_check = time.monotonic() + CHECK
-        for lane in self._lanes:
-            if lane.group is not None:
-                faults = logs.faults(lane.group.stream).get(lane.consumer.stream, [])
-                if faults or lane.refused in lane.log_faults:
-                    lane.log_faults = faults
-                    self._refuse(lane, faults[0] if faults else None)
+        self._next_check = time.monotonic() + LOG_CHECK_SECONDS
+        for runner in self._runners:
+            if runner.group is not None:
+                faults = logs.faults(runner.group.stream).get(runner.consumer.stream, [])
+                if faults or runner.refused in runner.log_faults:
+                    runner.log_faults = faults
+                    self._set_halted(runner, faults[0] if faults else None)
 
-    def _refuse(self, lane: Lane, reason: str | None) -> None:
-        """Let a group claim nothing, for a reason that is announced once; or let it claim again."""
-        named = {"stream": lane.consumer.stream, "group": lane.consumer.group}
-        if reason is not None and reason != lane.refused:
+    def _set_halted(self, runner: GroupRunner, reason: str | None) -> None:
+        """Halt a group for `reason`, or resume it if `reason` is None. Each change sends one signal."""
+        named = {"stream": runner.consumer.stream, "group": runner.consumer.group}
+        if reason is not None and reason != runner.refused:
             signals.group_refused.send_robust(sender=type(self), reason=reason, **named)
-        elif reason is None and lane.refused is not None:
+        elif reason is None and runner.refused is not None:
             signals.group_accepted.send_robust(sender=type(self), **named)
-        lane.refused = reason
+        runner.refused = reason
 
-    def _read_notes(self) -> None:
-        while self._notes:
-            stream = self._notes.popleft()
-            for lane in self._lanes:
-                if lane.group is not None and lane.group.stream == stream and not (lane.paused or lane.refused):
-                    lane.hunt_until = time.monotonic() + HUNT
-                    self._next_look = 0.0
+    def _read_notifications(self) -> None:
+        while self._notifications:
+            stream = self._notifications.popleft()
+            for runner in self._runners:
+                if runner.group is not None and runner.group.stream == stream and not (runner.paused or runner.refused):
+                    runner.fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
+                    self._next_probe = 0.0
 
-    # --- looking --------------------------------------------------------------------------------------
+    # --- probing ----------------------------------------------------------------------------------------
 
-    def _look(self) -> bool:
-        """Look at all groups, and return whether there may be something to claim."""
-        lanes = {lane.group.id: lane for lane in self._lanes if lane.group is not None}
-        self._looked_at = now = time.monotonic()
-        self._next_look = now + self._plan.poll * RARER
-        rows = groups.probe(list(lanes), self._system)
+    def _probe(self) -> bool:
+        """Read the state of all groups, and return whether there may be something to claim."""
+        runners = {runner.group.id: runner for runner in self._runners if runner.group is not None}
+        self._probed_at = now = time.monotonic()
+        self._next_probe = now + self._plan.poll * IDLE_POLL_FACTOR
+        rows = groups.probe(list(runners), self._system)
         if rows and rows[0].server != self._server:  # A pooler has kept the connection through a failover.
             self.connected()
             return True
         for row in rows:
-            lane = lanes[row.id]
-            if lane.group is not None and lane.group.stream == row.stream_id:
-                del lanes[row.id]
-                self._apart(lane, partial(self._note, row=row, now=now))
-        for lane in lanes.values():  # Its row is gone: what there will be is another log.
-            lane.group, self._declare_at = None, 0.0
-            lane.hungry = False
-            lane.fence.forget()
+            runner = runners[row.id]
+            if runner.group is not None and runner.group.stream == row.stream_id:
+                del runners[row.id]
+                self._run_isolated(runner, partial(self._apply_probe, row=row, now=now))
+        for runner in runners.values():  # The group's row was deleted. A recreated group may read a different log.
+            runner.group, self._declare_at = None, 0.0
+            runner.may_have_work = False
+            runner.fence.forget()
         return any(
-            lane.hungry or lane.lapsed or lane.busy or (lane.due_at <= now and not lane.waits_for_keys)
-            for lane in self._lanes
+            runner.may_have_work
+            or runner.has_expired_range
+            or runner.busy
+            or (runner.due_at <= now and not runner.waits_for_keys)
+            for runner in self._runners
         )
 
-    def _note(self, lane: Lane, row: Any, now: float) -> bool:
-        if lane.epoch != row.epoch:  # made anew, or repaired
-            lane.epoch = row.epoch
-            lane.fence.forget()
-        lane.paused = row.paused
-        lane.hungry = lane.lapsed = False
-        lane.due_at = now + min((d for d in (row.due_in, row.lapses_in) if d is not None), default=float("inf"))
-        if (reason := groups.why_refused(lane.consumer.name, row)) or lane.refused not in lane.log_faults:
-            self._refuse(lane, reason)
-        if lane.refused or lane.paused:
-            lane.blocked_since = None
-            lane.due_at = float("inf")
-            if lane.refused:
-                lane.fence.forget()
+    def _apply_probe(self, runner: GroupRunner, row: Any, now: float) -> bool:
+        if runner.epoch != row.epoch:  # The log was recreated or repaired.
+            runner.epoch = row.epoch
+            runner.fence.forget()
+        runner.paused = row.paused
+        runner.may_have_work = runner.has_expired_range = False
+        runner.due_at = now + min((d for d in (row.due_in, row.lapses_in) if d is not None), default=float("inf"))
+        if (reason := groups.why_refused(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
+            self._set_halted(runner, reason)
+        if runner.refused or runner.paused:
+            runner.blocked_since = None
+            runner.due_at = float("inf")
+            if runner.refused:
+                runner.fence.forget()
             return False
-        fence = lane.fence
-        if row.head < fence.head:  # The same server went back in time: a snapshot of its machine was restored.
+        fence = runner.fence
+        if row.head < fence.head:  # The server was restored from a snapshot.
             fence.forget()
         fence.head = max(fence.head, row.head)
         fence.settled = max(fence.settled, row.settled_head)
         fence.prove(row.xmin, (row.pending_head, row.pending_xid))
-        lane.claimed = row.claimed
-        lane.lapsed = row.lapsed
+        runner.claimed = row.claimed
+        runner.has_expired_range = row.lapsed
         if row.head <= row.claimed:
-            lane.blocked_since = None
-        elif self._may_pass(lane) or fence.wants_more or self._next_is_there(lane):
-            lane.hungry = True
-        elif lane.blocked_since is None:
-            lane.blocked_since = now
-        return lane.hungry
+            runner.blocked_since = None
+        elif self._may_pass(runner) or fence.wants_more or self._next_is_there(runner):
+            runner.may_have_work = True
+        elif runner.blocked_since is None:
+            runner.blocked_since = now
+        return runner.may_have_work
 
     @staticmethod
-    def _may_pass(lane: Lane) -> bool:
-        """Return whether the next claim can pass a hole, if there is one."""
-        assert lane.group is not None
-        if lane.fence.settled <= lane.claimed:
+    def _may_pass(runner: GroupRunner) -> bool:
+        """Return whether the next claim can skip a gap, if it meets one."""
+        assert runner.group is not None
+        if runner.fence.settled <= runner.claimed:
             return False
-        return leases.may_pass(lane.group, lane.fence) or lane.fence.passable > lane.claimed
+        return leases.may_pass(runner.group, runner.fence) or runner.fence.passable > runner.claimed
 
-    def _next_is_there(self, lane: Lane) -> bool:
-        assert lane.group is not None
-        return bool(sql.NEXT_IS_THERE.of(lane.group.stream).tuples(position=lane.claimed + 1)[0][0])
+    def _next_is_there(self, runner: GroupRunner) -> bool:
+        assert runner.group is not None
+        return bool(sql.NEXT_IS_THERE.of(runner.group.stream).tuples(position=runner.claimed + 1)[0][0])
 
     # --- claiming -------------------------------------------------------------------------------------
 
-    def _claim(self, lane: Lane) -> bool:
-        """Claim what a lane has room for, and return whether anything was found."""
+    def _claim(self, runner: GroupRunner) -> bool:
+        """Claim as much as the runner has capacity for, and return whether anything was found."""
         found = False
-        if lane.consumer.route_to is not None:
-            return self._route_what_was_claimed(lane) or self._route(lane)
-        ranges_are_next = lane.was_alone and (lane.hungry or lane.lapsed)
-        if lane.room and lane.due_at <= time.monotonic() and not ranges_are_next:
-            lane.was_alone = self._claim_alone(lane)  # In turn with ranges, however many fail again and again.
-            found |= lane.was_alone
-        if lane.room and lane.lapsed:
-            lane.lapsed = lane.was_alone = False
-            found |= self._reclaim(lane)
-        if lane.room and lane.hungry:
-            lane.was_alone = False
-            found |= self._claim_range(lane)
+        if runner.consumer.route_to is not None:
+            return self._route_claimed(runner) or self._route(runner)
+        ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
+        if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
+            # Retry entries alternate with ranges, so that entries which keep failing cannot starve new ones.
+            runner.claimed_retries_last = self._claim_retries(runner)
+            found |= runner.claimed_retries_last
+        if runner.capacity and runner.has_expired_range:
+            runner.has_expired_range = runner.claimed_retries_last = False
+            found |= self._reclaim(runner)
+        if runner.capacity and runner.may_have_work:
+            runner.claimed_retries_last = False
+            found |= self._claim_range(runner)
         return found
 
-    def _claim_range(self, lane: Lane) -> bool:
-        assert lane.group is not None
-        done = lane.done[0] if lane.done and lane.consumer.key is None else None
+    def _claim_range(self, runner: GroupRunner) -> bool:
+        assert runner.group is not None
+        done = runner.done[0] if runner.done and runner.consumer.key is None else None
         in_doubt = done is not None and done.in_doubt
         if done is not None:
             done.in_doubt = True
-        if lane.at_hole:
-            self._may_pass(lane)
-        lane.asked = token = groups.new_token()
+        if runner.at_gap:
+            self._may_pass(runner)
+        runner.pending_token = token = groups.new_token()
         sent = time.monotonic()
         known: dict[int, str | None] = {}
-        if lane.consumer.key is None:
-            claim = self._ask(lane, token, done)
+        if runner.consumer.key is None:
+            claim = self._send_claim(runner, token, done)
         else:
             with transaction.atomic(using=database()):
-                claim = self._ask(lane, token, None, is_first=True)
+                claim = self._send_claim(runner, token, None, is_first=True)
                 if claim.range is not None:
-                    known = handling.keys_of(lane.consumer, claim.range.rows)
-                    keys.hold(lane.group, claim.range.lease, (key for key in known.values() if key is not None))
-        lane.asked = None
+                    known = handling.keys_of(runner.consumer, claim.range.rows)
+                    keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
+        runner.pending_token = None
         if done is not None:
-            lane.done.popleft()
-            self._is_done(lane, done, ended=claim.freed or in_doubt)
+            runner.done.popleft()
+            self._release(runner, done, ended=claim.freed or in_doubt)
         if claim.elsewhere:
-            lane.hungry, self._next_look = False, 0.0
+            runner.may_have_work, self._next_probe = False, 0.0
             return False
         assert claim.claimed is not None
-        moved = claim.claimed > lane.claimed
-        lane.claimed = claim.claimed
-        # As long as it gets on: the next one may find more. A hole is looked at anew.
-        lane.hungry = moved and lane.fence.head > lane.claimed
-        lane.at_hole = lane.hungry and (claim.range is None or len(claim.range.rows) < lane.consumer.limit)
+        moved = claim.claimed > runner.claimed
+        runner.claimed = claim.claimed
+        # Keep claiming while the cursor advances. If it stops at a gap, probe again.
+        runner.may_have_work = moved and runner.fence.head > runner.claimed
+        runner.at_gap = runner.may_have_work and (claim.range is None or len(claim.range.rows) < runner.consumer.limit)
         if moved:
-            lane.blocked_since = None
+            runner.blocked_since = None
         else:
-            self._next_look = 0.0
+            self._next_probe = 0.0
         if claim.range is not None:
-            self._confirm(claim.range, sent)
-            lane.put(Job(claim.range, known))
+            self._start_lease(claim.range, sent)
+            runner.put(WorkItem(claim.range, known))
             self.idle = False
         return moved
 
-    def _confirm(self, what: Lease, sent: float) -> None:
-        """Start the clock of a lease at the time when its claim was sent."""
-        what.confirmed_at, what.lasts = sent, self._plan.lease
+    def _start_lease(self, lease: Lease, sent: float) -> None:
+        """Count the lease from the time its claim was sent."""
+        lease.confirmed_at, lease.lasts = sent, self._plan.lease
 
-    def _ask(self, lane: Lane, token: uuid.UUID, done: Range | None, *, is_first: bool = False) -> leases.Claim:
-        assert lane.group is not None
+    def _send_claim(
+        self, runner: GroupRunner, token: uuid.UUID, done: Range | None, *, is_first: bool = False
+    ) -> leases.Claim:
+        assert runner.group is not None
         return leases.claim(
-            lane.group,
-            lane.fence,
-            lane.claimed,
+            runner.group,
+            runner.fence,
+            runner.claimed,
             system=self._system,
-            limit=lane.consumer.limit,
+            limit=runner.consumer.limit,
             worker=self._worker,
             lease=self._plan.lease,
             token=token,
@@ -455,174 +468,180 @@ class Follower(ConnectedLoop):
             is_first=is_first,
         )
 
-    def _find_lost_claim(self, lane: Lane) -> None:
-        """Look for the range of a claim whose answer was lost with the connection."""
-        if lane.asked is None or lane.group is None:
+    def _find_lost_claim(self, runner: GroupRunner) -> None:
+        """Recover the range of a claim whose reply was lost with the connection."""
+        if runner.pending_token is None or runner.group is None:
             return
-        found = leases.find(lane.group, lane.asked)
-        lane.asked = None
+        found = leases.find(runner.group, runner.pending_token)
+        runner.pending_token = None
         if found is not None:
-            self._put(lane, found, time.monotonic() - self._plan.lease / 2)
+            self._resume(runner, found, time.monotonic() - self._plan.lease / 2)
 
-    def _reclaim(self, lane: Lane) -> bool:
-        """Take over a range of a worker that has fallen silent."""
-        assert lane.group is not None
-        lane.asked = token = groups.new_token()
+    def _reclaim(self, runner: GroupRunner) -> bool:
+        """Take over a range whose lease has expired."""
+        assert runner.group is not None
+        runner.pending_token = token = groups.new_token()
         sent = time.monotonic()
-        found = leases.reclaim(lane.group, worker=self._worker, lease=self._plan.lease, token=token)
-        lane.asked = None
+        found = leases.reclaim(runner.group, worker=self._worker, lease=self._plan.lease, token=token)
+        runner.pending_token = None
         if found is None:
             return False
         if found.reclaims > 0:
-            signals.range_reclaimed.send_robust(sender=type(self), **self._named(lane, found), reclaims=found.reclaims)
-        lane.lapsed = True  # There may be more.
-        self._put(lane, found, sent)
+            signals.range_reclaimed.send_robust(
+                sender=type(self), **self._signal_args(runner, found), reclaims=found.reclaims
+            )
+        runner.has_expired_range = True  # There may be more.
+        self._resume(runner, found, sent)
         return True
 
-    def _put(self, lane: Lane, found: Range, confirmed_at: float) -> None:
-        """Hand on a range that was claimed before, or take it apart if it ends every process that has it."""
-        self._confirm(found, confirmed_at)
-        known = handling.keys_of(lane.consumer, found.rows) if lane.consumer.key is not None else {}
+    def _resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
+        """Queue a range that was claimed before. If it keeps crashing workers, split it into retry entries instead."""
+        self._start_lease(found, confirmed_at)
+        known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
         if found.reclaims >= TAKEN_APART_AFTER:
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.take_apart(found, held, "")
-            signals.range_taken_apart.send_robust(sender=type(self), **self._named(lane, found), count=count)
-            lane.due_at, lane.waits_for_keys = 0.0, False
+            signals.range_taken_apart.send_robust(sender=type(self), **self._signal_args(runner, found), count=count)
+            runner.due_at, runner.waits_for_keys = 0.0, False
         else:
-            lane.put(Job(found, known))
+            runner.put(WorkItem(found, known))
         self.idle = False
 
-    def _claim_alone(self, lane: Lane) -> bool:
+    def _claim_retries(self, runner: GroupRunner) -> bool:
         """
-        Claim entries on their own.
+        Claim the retry entries that are due.
 
-        A search from the beginning that has passed over a backlog is not repeated for a while. Meanwhile it is carried on to
-        its end, and then the keys go on that have just been worked on.
+        A search from the start is slow if it has to skip one key's backlog, so a slow search is not repeated for a while.
+        Until then, claims continue from where that search stopped. Once they reach the end, they check only the keys
+        whose entries have just been handled.
         """
-        assert lane.group is not None
+        assert runner.group is not None
         sent = time.monotonic()
-        lane.due_at = sent + self._plan.poll
-        if anew := sent >= lane.searches_at:
-            lane.freed_keys.clear()
-        if anew or lane.searched_to:
-            after = 0 if anew else lane.searched_to
+        runner.due_at = sent + self._plan.poll
+        if from_start := sent >= runner.next_full_search:
+            runner.freed_keys.clear()
+        if from_start or runner.searched_to:
+            after = 0 if from_start else runner.searched_to
             found = retry_entries.claim(
-                lane.group, after=after, limit=ALONE, token=uuid.uuid4(), lease=self._plan.lease
+                runner.group, after=after, limit=MAX_RETRY_ENTRIES_PER_CLAIM, token=uuid.uuid4(), lease=self._plan.lease
             )
-            lane.searched_to = found[-1].position if len(found) == ALONE else 0
+            runner.searched_to = found[-1].position if len(found) == MAX_RETRY_ENTRIES_PER_CLAIM else 0
         else:
-            freed, lane.freed_keys = lane.freed_keys, set()
-            found = retry_entries.claim_next(lane.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
-        if not anew:
-            lane.due_at = min(lane.due_at, lane.searches_at)
-        elif (took := time.monotonic() - sent) > SLOW_SEARCH:
-            lane.searches_at = sent + took + min(SEARCH_RESTS * took, LONGEST_SEARCH_REST)
-        for alone in found:
-            self._confirm(alone, sent)
-            lane.put(Job(alone))
-        if anew or found:
-            lane.waits_for_keys = not found
+            freed, runner.freed_keys = runner.freed_keys, set()
+            found = retry_entries.claim_next(runner.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
+        if not from_start:
+            runner.due_at = min(runner.due_at, runner.next_full_search)
+        elif (took := time.monotonic() - sent) > SLOW_SEARCH_SECONDS:
+            runner.next_full_search = sent + took + min(SEARCH_BACKOFF_FACTOR * took, MAX_SEARCH_BACKOFF_SECONDS)
+        for entry in found:
+            self._start_lease(entry, sent)
+            runner.put(WorkItem(entry))
+        if from_start or found:
+            runner.waits_for_keys = not found
         if found:
             self.idle = False
-            self._next_look = 0.0
+            self._next_probe = 0.0
         return bool(found)
 
-    def _route_what_was_claimed(self, lane: Lane) -> bool:
-        """Route what the group had claimed before its code said to route: ranges that were left, entries on their own."""
+    def _route_claimed(self, runner: GroupRunner) -> bool:
+        """Route the ranges and retry entries left over from before the group was changed to route into queues."""
         now = time.monotonic()
-        is_due = lane.due_at <= now
-        if not (lane.lapsed or is_due):
+        is_due = runner.due_at <= now
+        if not (runner.has_expired_range or is_due):
             return False
-        assert lane.group is not None
-        lane.lapsed = False
-        found = routing.route_claimed(lane.consumer, lane.group, worker=self._worker, lease=self._plan.lease)
+        assert runner.group is not None
+        runner.has_expired_range = False
+        found = routing.route_claimed(runner.consumer, runner.group, worker=self._worker, lease=self._plan.lease)
         if is_due:
-            lane.due_at, lane.waits_for_keys = now + self._plan.poll, not found
+            runner.due_at, runner.waits_for_keys = now + self._plan.poll, not found
         if found:
-            self._next_look, self._next_roll = 0.0, min(self._next_roll, now + ROLL)
-            self._told()
+            self._next_probe = 0.0
+            self._next_progress_write = min(self._next_progress_write, now + PROGRESS_WRITE_SECONDS)
+            self._on_progress()
         return found
 
-    def _route(self, lane: Lane) -> bool:
-        """Route what is there into queues; return whether there may be more."""
-        if not lane.hungry:
+    def _route(self, runner: GroupRunner) -> bool:
+        """Route new entries into queues. Return whether there may be more."""
+        if not runner.may_have_work:
             return False
-        assert lane.group is not None
-        moved = routing.route(lane.consumer, lane.group, lane.fence, lane.claimed, system=self._system)
-        lane.hungry = False
+        assert runner.group is not None
+        moved = routing.route(runner.consumer, runner.group, runner.fence, runner.claimed, system=self._system)
+        runner.may_have_work = False
         if moved is None:
-            self._next_look = 0.0
+            self._next_probe = 0.0
             return False
-        lane.claimed, more = moved
-        self._told()
+        runner.claimed, more = moved
+        self._on_progress()
         return more
 
-    # --- what became of it ----------------------------------------------------------------------------
+    # --- writing results --------------------------------------------------------------------------------
 
-    def _write(self, lane: Lane, ended: Ended) -> None:
-        what, handled = ended.job.what, ended.handled
-        lane.waits_for_keys = False  # It may have freed a key, or left an entry that is due.
-        if isinstance(what, Alone):
-            self._write_alone(lane, what, handled, ended.seconds)
+    def _write(self, runner: GroupRunner, ended: WorkResult) -> None:
+        lease, handled = ended.item.lease, ended.handled
+        runner.waits_for_keys = False  # This result may have freed a key or created a due retry entry.
+        if isinstance(lease, Alone):
+            self._write_retry(runner, lease, handled, ended.seconds)
             return
-        if not isinstance(handled, handling.Handled):  # Its thread broke: nothing is known, so it lapses.
-            lane.drop(what)
+        if not isinstance(handled, handling.Handled):  # The outcome is unknown, so let the lease expire.
+            runner.drop(lease)
             return
         if handled.unknown:
-            # Without an answer to the commit: the lease is there still, or it was committed.
-            # It counts as claimed again: a handler may be what ends the connection each time.
-            lane.drop(what)
-            if (found := leases.begin_again(what.group, what.token)) is not None:
-                self._put(lane, found, what.confirmed_at)
+            # The reply to the COMMIT was lost. If the lease still exists, the range was not committed and is handled
+            # again. That counts as a reclaim, because the handler itself may be breaking the connection every time.
+            runner.drop(lease)
+            if (found := leases.begin_again(lease.group, lease.token)) is not None:
+                self._resume(runner, found, lease.confirmed_at)
             return
         stored = not handled.lost
         dead = leases.dead_positions(handled.failures)
         if handled.ended or handled.lost:
-            self._is_done(lane, what, ended=stored)
-        elif handled.upto < what.high:
-            hand_back = partial(leases.hand_back, what.token, handled.upto, handled.failures)
-            stored = leases.settle(what, hand_back, dead=dead)
-            self._is_done(lane, what, ended=stored)
-        elif handled.failures or lane.consumer.key is not None:
-            stored = leases.settle(what, partial(leases.commit, what.token, handled.failures), dead=dead)
-            self._is_done(lane, what, ended=stored)
+            self._release(runner, lease, ended=stored)
+        elif handled.upto < lease.high:
+            hand_back = partial(leases.hand_back, lease.token, handled.upto, handled.failures)
+            stored = leases.settle(lease, hand_back, dead=dead)
+            self._release(runner, lease, ended=stored)
+        elif handled.failures or runner.consumer.key is not None:
+            stored = leases.settle(lease, partial(leases.commit, lease.token, handled.failures), dead=dead)
+            self._release(runner, lease, ended=stored)
         else:
-            if what not in lane.done:  # This step is repeated if the connection is lost below.
-                lane.done.append(what)
-            while len(lane.done) > 1:
-                self._free(lane)
-        self._say_handled(lane, handled if stored else handling.Handled(upto=what.low, lost=True), ended.seconds)
+            if lease not in runner.done:  # This step is repeated if the connection is lost below.
+                runner.done.append(lease)
+            while len(runner.done) > 1:
+                self._commit_done(runner)
+        self._report_handled(runner, handled if stored else handling.Handled(upto=lease.low, lost=True), ended.seconds)
 
-    def _write_alone(self, lane: Lane, what: Alone, handled: handling.Handled | str | None, seconds: float) -> None:
-        """Report the outcome of a single entry or a backlog, which its thread has stored."""
+    def _write_retry(
+        self, runner: GroupRunner, lease: Alone, handled: handling.Handled | str | None, seconds: float
+    ) -> None:
+        """Report the outcome of a retry entry or a key's backlog. The handler thread has already stored it."""
         if isinstance(handled, handling.Handled):
             lost, unknown = handled.lost, handled.unknown
         else:
             lost, unknown = handled == "lost", handled == "unknown"
-        if lost or unknown:  # Like a range, what is left of it need not wait for its lease to expire.
-            retry_entries.release(what)
-        self._is_done(lane, what, ended=not lost)
-        if what.key is not None:
-            lane.freed_keys.add(what.key)
+        if lost or unknown:  # Release the remainder now instead of waiting for its lease to expire.
+            retry_entries.release(lease)
+        self._release(runner, lease, ended=not lost)
+        if lease.key is not None:
+            runner.freed_keys.add(lease.key)
         if isinstance(handled, handling.Handled):
-            self._say_handled(lane, handled, seconds)
+            self._report_handled(runner, handled, seconds)
         else:
             self.failed += handled in {"put off", "dead"}
-        self._next_look = 0.0
+        self._next_probe = 0.0
 
-    def _say_handled(self, lane: Lane, handled: handling.Handled, seconds: float) -> None:
-        self._say_failures(lane, handled.failures)
+    def _report_handled(self, runner: GroupRunner, handled: handling.Handled, seconds: float) -> None:
+        self._report_failures(runner, handled.failures)
         signals.range_handled.send_robust(
             sender=type(self),
-            stream=lane.consumer.stream,
-            group=lane.consumer.group,
+            stream=runner.consumer.stream,
+            group=runner.consumer.group,
             entries=handled.entries,
             failed=len(handled.failures),
             seconds=seconds,
         )
 
-    def _say_failures(self, lane: Lane, failures: Sequence[Failure]) -> None:
-        named = {"sender": type(self), "stream": lane.consumer.stream, "group": lane.consumer.group}
+    def _report_failures(self, runner: GroupRunner, failures: Sequence[Failure]) -> None:
+        named = {"sender": type(self), "stream": runner.consumer.stream, "group": runner.consumer.group}
         for failure in failures:
             error = {"exception": failure.exception, "traceback": failure.traceback, "exc_info": failure.exc_info}
             if failure.dead is not None:
@@ -631,41 +650,41 @@ class Follower(ConnectedLoop):
                 signals.entry_failed.send_robust(position=failure.position, delay=failure.delay, **error, **named)
         self.failed += sum(failure.attempts for failure in failures)
         if failures:
-            lane.due_at = 0.0
+            runner.due_at = 0.0
 
-    def _free(self, lane: Lane) -> bool:
-        """End ranges that are handled, without a claim to do it with."""
-        while lane.done:
-            what = lane.done[0]
-            ended = leases.settle(what, partial(leases.commit, what.token))
-            lane.done.popleft()
-            self._is_done(lane, what, ended=ended)
+    def _commit_done(self, runner: GroupRunner) -> bool:
+        """Commit the handled ranges now, without waiting for the next claim to do it."""
+        while runner.done:
+            lease = runner.done[0]
+            ended = leases.settle(lease, partial(leases.commit, lease.token))
+            runner.done.popleft()
+            self._release(runner, lease, ended=ended)
         return False
 
-    def _is_done(self, lane: Lane, what: Range | Alone, *, ended: bool) -> None:
-        lane.drop(what)
+    def _release(self, runner: GroupRunner, lease: Range | Alone, *, ended: bool) -> None:
+        runner.drop(lease)
         if not ended:
-            signals.range_lost.send_robust(sender=type(self), **self._named(lane, what))
-        self._next_roll = min(self._next_roll, time.monotonic() + ROLL)
+            signals.range_lost.send_robust(sender=type(self), **self._signal_args(runner, lease))
+        self._next_progress_write = min(self._next_progress_write, time.monotonic() + PROGRESS_WRITE_SECONDS)
 
     @staticmethod
-    def _named(lane: Lane, what: Lease) -> dict[str, Any]:
-        low, high = what.span
-        return {"stream": lane.consumer.stream, "group": lane.consumer.group, "low": low, "high": high}
+    def _signal_args(runner: GroupRunner, lease: Lease) -> dict[str, Any]:
+        low, high = lease.span
+        return {"stream": runner.consumer.stream, "group": runner.consumer.group, "low": low, "high": high}
 
     def _roll_forward(self) -> None:
-        """Write how far the groups are done, now and then while something is."""
-        if time.monotonic() >= self._next_roll:
-            self._next_roll = float("inf")
-            groups.roll_forward([lane.group.id for lane in self._lanes if lane.group is not None])
+        """Record the position up to which each group is done, if that write is due."""
+        if time.monotonic() >= self._next_progress_write:
+            self._next_progress_write = float("inf")
+            groups.roll_forward([runner.group.id for runner in self._runners if runner.group is not None])
 
     def _finish(self) -> float:
-        """Write what is still done, until no handler runs."""
-        for lane in self._lanes:
-            self._apart(lane, self._free)
+        """Keep committing results during shutdown, and set `drained` once no handler is running."""
+        for runner in self._runners:
+            self._run_isolated(runner, self._commit_done)
         if not self.busy and not self.drained:
-            self._next_roll = 0.0
+            self._next_progress_write = 0.0
             self._roll_forward()
             self.drained = True
-            self._told()
-        return 0.1 if any(lane.ended for lane in self._lanes) else 3600.0
+            self._on_progress()
+        return 0.1 if any(runner.ended for runner in self._runners) else 3600.0

@@ -1,4 +1,4 @@
-"""Every sweep of the dispatcher: name, interval in seconds, function; a full batch is followed by the next at once."""
+"""The list of maintenance sweeps that the dispatcher runs."""
 
 from __future__ import annotations
 
@@ -17,29 +17,29 @@ from django_pgbus.worker import sequences, sql
 
 
 class Sweep(NamedTuple):
-    """One sweep; `batch` is how many it does at most, 0 for one that needs no second round."""
+    """A periodic maintenance task. `function` returns the number of rows that it processed."""
 
-    name: str
-    interval: float
+    name: str  # appears in logs and in the sweep signals
+    interval: float  # seconds
     function: Callable[[], int]
-    batch: int = 0
-    of: str | None = None  # a column of `sql.IN_USE`: without any of that, it has nothing to do
+    batch: int = 0  # after this many rows the sweep runs again at once; 0 means never
+    needs: str | None = None  # a column of `sql.IN_USE`; the sweep is skipped while that feature is unused
 
 
-def forget_silent_workers() -> int:
-    """Forget workers silent for an hour and return how many. Locks: workers (skipping)."""
+def purge_unresponsive_workers() -> int:
+    """Delete workers with no heartbeat for an hour and return how many. Locks: workers (skipping)."""
     return sql.FORGET_SILENT.count(limit=sweeps.BATCH)
 
 
 SWEEPS: Final = (
     Sweep("find levels", 60, sweeps.find_levels),
     Sweep("advance sequences", 300, sequences.advance_all),
-    Sweep("let go on what waits", 5, tasks.GoOn().sweep, tasks.BATCH, of="waiting"),
-    Sweep("finish batches", 5, tasks.BatchEnder().sweep, of="batches"),
-    Sweep("free slots of jobs that are nowhere", 60, tasks.SlotReaper().reap, of="slots"),
-    Sweep("free keys of jobs that are nowhere", 60, tasks.KeyReaper().reap, of="keys"),
-    Sweep("free keys of batches that are nowhere", 60, tasks.free_batch_keys, tasks.KEYS, of="keys"),
-    # Half a batch counts as full: some of those that it finds are locked, or used again.
+    Sweep("let go on what waits", 5, tasks.GoOn().sweep, tasks.BATCH, needs="waiting"),
+    Sweep("finish batches", 5, tasks.BatchEnder().sweep, needs="batches"),
+    Sweep("free slots of jobs that are nowhere", 60, tasks.SlotReaper().reap, needs="slots"),
+    Sweep("free keys of jobs that are nowhere", 60, tasks.KeyReaper().reap, needs="keys"),
+    Sweep("free keys of batches that are nowhere", 60, tasks.free_batch_keys, tasks.KEYS, needs="keys"),
+    # Half a batch counts as full, because some of the semaphores found are locked or back in use.
     Sweep("forget unused semaphores", 300, tasks.SemaphoreForgetter().forget, concurrency.BATCH // 2),
     Sweep("forget unused levels", 3600, sweeps.forget_levels, sweeps.BATCH),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.BATCH),
@@ -54,14 +54,14 @@ SWEEPS: Final = (
     Sweep("sum ten minutes of runs", 300, insights.sum_ten_minutes, insights.BATCH),
     Sweep("purge hours of runs", 300, insights.purge_hours, insights.BATCH),
     Sweep("purge totals of runs", 3600, insights.purge_totals, insights.BATCH),
-    Sweep("make partitions ahead", 10, streams.make_partitions_ahead, of="streams"),
-    Sweep("write how far groups are", 60, streams.roll_forward, of="streams"),
-    Sweep("purge failed entries", 300, streams.purge_dead, streams.BATCH, of="streams"),
-    Sweep("drop old partitions", 60, streams.drop_old_partitions, of="streams"),
-    Sweep("trim short logs", 60, streams.trim_tail, streams.BATCH, of="streams"),
-    Sweep("mark removed schedules", 10, schedules.mark_removed, schedules.BATCH, of="schedules_in_code"),
+    Sweep("make partitions ahead", 10, streams.make_partitions_ahead, needs="streams"),
+    Sweep("write how far groups are", 60, streams.roll_forward, needs="streams"),
+    Sweep("purge failed entries", 300, streams.purge_dead, streams.BATCH, needs="streams"),
+    Sweep("drop old partitions", 60, streams.drop_old_partitions, needs="streams"),
+    Sweep("trim short logs", 60, streams.trim_tail, streams.BATCH, needs="streams"),
+    Sweep("mark removed schedules", 10, schedules.mark_removed, schedules.BATCH, needs="schedules_in_code"),
     Sweep("purge removed schedules", 3600, schedules.purge_removed, schedules.BATCH),
-    Sweep("purge schedule versions", 3600, schedules.purge_versions, schedules.BATCH, of="schedules_in_code"),
+    Sweep("purge schedule versions", 3600, schedules.purge_versions, schedules.BATCH, needs="schedules_in_code"),
     Sweep("purge dead letters", 300, sweeps.purge_dead_letters, sweeps.BATCH),
-    Sweep("forget silent workers", 300, forget_silent_workers, sweeps.BATCH),
+    Sweep("forget silent workers", 300, purge_unresponsive_workers, sweeps.BATCH),
 )

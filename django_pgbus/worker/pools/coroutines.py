@@ -1,4 +1,4 @@
-"""One event loop, in a thread of its own, for async tasks."""
+"""The event loop that runs async tasks, in a dedicated thread."""
 
 from __future__ import annotations
 
@@ -21,58 +21,64 @@ from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception
 from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, tidy
 
-TIDY_EVERY: Final = 1.0  # seconds, under a load that never ends
+TIDY_EVERY: Final = 1.0  # between connection cleanups while the pool is never idle
 
-_pools: Final[WeakSet[CoroutinePool]] = WeakSet()  # All of a process share asgiref's thread, and so its connections.
+# All pools of a process share asgiref's sync thread and its database connections.
+_pools: Final[WeakSet[CoroutinePool]] = WeakSet()
 
 
 class CoroutinePool:
-    """Runs async tasks side by side; `run` must not raise but when cancelled."""
+    """Runs async tasks concurrently. `run` must not raise anything except CancelledError."""
 
     def __init__(
         self,
         run: Callable[[Any], Awaitable[None]],
         name: str,
-        places: int = 0,
-        running: Callable[[int, int], None] = lambda number, id: None,
-        unplaced: Callable[[], None] = lambda: None,
+        cells: int = 0,
+        set_running: Callable[[int, int], None] = lambda cell, id: None,
+        on_no_cell: Callable[[], None] = lambda: None,
     ) -> None:
-        """`running` is told (number of a place, id) before each run, and (number, 0) after it."""
+        """
+        Create the pool. Its event loop starts with the first job.
+
+        `set_running` is called with (scoreboard cell, job id) before each run and with (cell, 0) after it. `on_no_cell`
+        is called instead if all cells are taken.
+        """
         self._run = run
-        self._free = list(range(places))
-        self._running = running
-        self._unplaced = unplaced
+        self._free = list(range(cells))
+        self._set_running = set_running
+        self._on_no_cell = on_no_cell
         self._name = name
         self._loop: asyncio.AbstractEventLoop | None = None
         self._lock = threading.Lock()
         self._tasks: dict[Delivery, asyncio.Task[None]] = {}
         self._scopes: dict[Delivery, Scope] = {}
-        self._contexts: deque[JobContext] = deque()  # not in use; jobs that run at once must not share a cache client
+        self._contexts: deque[JobContext] = deque()  # unused contexts; concurrent jobs must not share a cache client
         self._stopped = False
         self.pending = 0
-        self._tidied = 0.0
-        self._connections: Sequence[Any] = ()  # of asgiref's thread, in which sync calls of async code run
+        self._cleaned_at = 0.0
+        self._connections: Sequence[Any] = ()  # those of asgiref's thread, which runs the sync calls of async code
         _pools.add(self)
 
     def put(self, delivery: Delivery, prepared: Any) -> None:
-        """Start one, from any thread; raises, and nothing has changed, if the system refuses the loop or its thread."""
-        loop = self._started()
+        """Start a job. Thread-safe. If the event loop or its thread cannot be created, raise without changing anything."""
+        loop = self._ensure_loop()
         with self._lock:
             self.pending += 1
-            number = self._free.pop() if self._free else None
-        if number is None:
-            self._unplaced()
+            cell = self._free.pop() if self._free else None
+        if cell is None:
+            self._on_no_cell()
         else:
-            self._running(number, delivery.id)
-        loop.call_soon_threadsafe(self._begin, delivery, prepared, number)
+            self._set_running(cell, delivery.id)
+        loop.call_soon_threadsafe(self._begin, delivery, prepared, cell)
 
     def cancel(self, delivery: Delivery) -> None:
-        """Cancel the run of a delivery, from any thread; nothing happens if it has ended."""
+        """Cancel a job unless it has already ended. Thread-safe."""
         if self._loop is not None:
             self._loop.call_soon_threadsafe(self._cancel, delivery)
 
     def cancel_all(self) -> None:
-        """Cancel whatever runs, from any thread."""
+        """Cancel all running jobs. Thread-safe."""
         if self._loop is not None:
             self._loop.call_soon_threadsafe(self._cancel_each)
 
@@ -82,7 +88,7 @@ class CoroutinePool:
 
     def _cancel(self, delivery: Delivery) -> None:
         if (task := self._tasks.get(delivery)) and self._loop is not None:
-            # Soon: a task that is cancelled before its first step never runs, and nobody would tell its end.
+            # Deferred, because a task cancelled before its first step never runs and would report no outcome.
             self._loop.call_soon(self._interrupt, task, self._scopes[delivery])
 
     @staticmethod
@@ -91,7 +97,7 @@ class CoroutinePool:
         if scope.stoppable:
             scope.stop()
 
-    def _started(self) -> asyncio.AbstractEventLoop:
+    def _ensure_loop(self) -> asyncio.AbstractEventLoop:
         with self._lock:
             if self._loop is None:
                 interception.install()
@@ -99,19 +105,21 @@ class CoroutinePool:
                 sync_calls.track(loop)
                 name = f"pgbus-{self._name}-async"
                 try:
-                    outside_job(threading.Thread(target=self._go_on, args=[loop], name=name, daemon=True).start)
+                    outside_job(
+                        threading.Thread(target=self._run_event_loop, args=[loop], name=name, daemon=True).start
+                    )
                 except RuntimeError:
                     loop.close()
                     raise
                 self._loop = loop
             return self._loop
 
-    def _go_on(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _run_event_loop(self, loop: asyncio.AbstractEventLoop) -> None:
         """
-        Run the loop until `stop`, whatever a job does to it.
+        Run the event loop until `stop()` is called, even if a job stops the loop or exits.
 
-        asyncio lets SystemExit and KeyboardInterrupt of a task or a callback out of the loop. Run again, the loop gives it
-        to whoever awaits that task. A job that stops the loop it runs in does not end it either.
+        asyncio lets a SystemExit or KeyboardInterrupt from a task or callback escape from `run_forever()`. When the loop
+        is restarted, it delivers the exception to the code that awaits the task.
         """
         while not self._stopped and not loop.is_closed():
             try:
@@ -119,25 +127,25 @@ class CoroutinePool:
             except (SystemExit, KeyboardInterrupt) as error:
                 announce("event loop of the async jobs", error)
                 with contextlib.suppress(Exception):
-                    tidy(idle=True)  # Who heard of it may have used the database, in this thread.
+                    tidy(idle=True)  # A signal receiver may have used the database in this thread.
 
     def stop(self) -> None:
-        """End the thread of the loop, from any thread; what runs there is left as it stands."""
+        """Stop the event loop's thread without cancelling the running jobs. Thread-safe."""
         self._stopped = True
         if self._loop is not None:
             self._loop.call_soon_threadsafe(self._loop.stop)
 
-    def _begin(self, delivery: Delivery, prepared: Any, number: int | None) -> None:
+    def _begin(self, delivery: Delivery, prepared: Any, cell: int | None) -> None:
         assert self._loop is not None
         try:
-            jobs = self._contexts.pop()
+            job_context = self._contexts.pop()
         except IndexError:
-            jobs = JobContext()
+            job_context = JobContext()
         self._scopes[delivery] = Scope()
-        run = self._wrapped(delivery, prepared, number, jobs)
-        self._tasks[delivery] = self._loop.create_task(run, context=jobs.context.copy())
+        run = self._wrapped(delivery, prepared, cell, job_context)
+        self._tasks[delivery] = self._loop.create_task(run, context=job_context.context.copy())
 
-    async def _wrapped(self, delivery: Delivery, prepared: Any, number: int | None, jobs: JobContext) -> None:
+    async def _wrapped(self, delivery: Delivery, prepared: Any, cell: int | None, job_context: JobContext) -> None:
         scope = self._scopes[delivery]
         of_async_job.set(scope)
         try:
@@ -145,24 +153,24 @@ class CoroutinePool:
         finally:
             of_async_job.set(None)
             helper_threads.release(scope)
-            self._contexts.append(jobs)
+            self._contexts.append(job_context)
             self._tasks.pop(delivery, None)
             self._scopes.pop(delivery, None)
-            if number is not None:
-                self._running(number, 0)
+            if cell is not None:
+                self._set_running(cell, 0)
             with self._lock:
                 self.pending -= 1
-                if number is not None:
-                    self._free.append(number)
+                if cell is not None:
+                    self._free.append(cell)
             now = time.monotonic()
-            is_due = not self._tasks or helper_threads.retired or now - self._tidied > TIDY_EVERY
+            is_due = not self._tasks or helper_threads.retired or now - self._cleaned_at > TIDY_EVERY
             if is_due or any(map(is_left_open, self._connections)):
-                self._tidied = now
-                # Sync ORM calls of async code run in asgiref's own thread; so must the tidying.
+                self._cleaned_at = now
+                # Async code makes its sync ORM calls in asgiref's thread, so the cleanup must run there too.
                 with contextlib.suppress(Exception, asyncio.CancelledError):
-                    await sync_to_async(self._tidy)()
+                    await sync_to_async(self._clean_up)()
 
-    def _tidy(self) -> None:
+    def _clean_up(self) -> None:
         in_use = any(pool._tasks and not pool._stopped for pool in list(_pools))
         find_connections()
         tidy(idle=not in_use, in_use=in_use)
@@ -171,8 +179,8 @@ class CoroutinePool:
             self._close_caches()
 
     def _close_caches(self) -> None:
-        with contextlib.suppress(IndexError):  # The loop has taken the rest for new jobs.
+        with contextlib.suppress(IndexError):  # New jobs have taken the remaining contexts.
             for _ in range(len(self._contexts)):
-                jobs = self._contexts.popleft()
-                jobs.close_caches()
-                self._contexts.append(jobs)
+                job_context = self._contexts.popleft()
+                job_context.close_caches()
+                self._contexts.append(job_context)

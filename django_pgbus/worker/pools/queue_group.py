@@ -1,4 +1,4 @@
-"""A capsule at work: its pools, and how much it should hold."""
+"""A running queue group: its thread pool, its coroutine pool and the number of jobs to claim for them."""
 
 from __future__ import annotations
 
@@ -11,111 +11,112 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.execution.executor import NOT_NOW, Executor, Outcome, Run
 from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker import config
-from django_pgbus.worker.ipc.scoreboard import BUFFER_LIMIT, COROUTINES_PER_THREAD, Board, coroutine_places
+from django_pgbus.worker.ipc.scoreboard import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Board, coroutine_cells
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
 
-BUFFER_SECONDS: Final = 0.1  # of work that may wait here, claimed and not started
-BUFFER_STALE: Final = 0.25  # seconds without a start after which the buffer is handed back
-SHORT: Final = 0.0005  # seconds: a run that costs less than to wake a thread for it
-WEIGHT: Final = 0.05  # of one run in the average
+BUFFER_SECONDS: Final = 0.1  # how much claimed work may wait in the buffer, per thread
+BUFFER_STALE_SECONDS: Final = 0.25  # buffered jobs are requeued if none has started for this long
+SHORT_JOB_SECONDS: Final = 0.0005  # a shorter job costs less than waking a thread for it
+AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average of run times
 
 
-class Capsule:
-    """Threads and coroutines for some queues; what they are given, they have room for."""
+class QueueGroup:
+    """Runs the jobs of one `;`-separated part of `--queues`. The fetch loop claims at most `capacity()` jobs for it."""
 
     def __init__(
         self,
-        declared: config.Capsule,
+        spec: config.Capsule,
         executor: Executor,
-        report: Callable[[Outcome], None],
-        started: Callable[[Delivery], None],
-        roomier: Callable[[], None],
+        on_outcome: Callable[[Outcome], None],
+        on_started: Callable[[Delivery], None],
+        on_capacity: Callable[[], None],
         name: str,
         board: Board | None = None,
         first: int = 0,
     ) -> None:
-        """`first` is the first place of this capsule on the board."""
-        board = board or Board.private([declared.threads])
-        self.declared = declared
+        """`first` is the index of this group's first cell on the scoreboard."""
+        board = board or Board.private([spec.threads])
+        self.spec = spec
         self._ranks: list[list[Level]] = []
         self._turn = 0
         self.suspects: list[Level] = []
         self._executor = executor
-        self._report = report
-        self._started = started
-        self._roomier = roomier
-        self._average = 0.0  # seconds of a run; nothing is buffered before the first has ended
+        self._on_outcome = on_outcome
+        self._on_started = on_started
+        self._on_capacity = on_capacity
+        self._average_seconds = 0.0  # run time; nothing is buffered until one run has been measured
         self._measured = False
         self.threads = ThreadPool(
-            declared.threads, self._run, name, board.places(first, declared.threads), self._rested
+            spec.threads, self._run, name, board.writer(first, spec.threads), self._notify_if_capacity
         )
         self.coroutines = CoroutinePool(
             self._arun,
             name,
-            coroutine_places(declared.threads),
-            board.places(first + declared.threads, coroutine_places(declared.threads)),
-            board.give_up,
+            coroutine_cells(spec.threads),
+            board.writer(first + spec.threads, coroutine_cells(spec.threads)),
+            board.disable,
         )
         self._taken_at = (0, time.monotonic())
-        self._filled_at = time.monotonic()  # when the buffer was last empty and something was put there
+        self._filled_at = time.monotonic()  # when the buffer last went from empty to filled
         self._wants_more = False
-        self._rests_until = 0.0
+        self._backoff_until = 0.0
 
-    def look_at(self, levels: dict[Level, bool]) -> None:
-        """Take note of which levels there are (and whether their queue is paused): mine, best first."""
-        places = {q: p for q in {level.queue for level in levels} if (p := self.declared.place(q)) is not None}
-        mine = sorted(
-            (level for level, paused in levels.items() if not paused and level.queue in places),
-            key=lambda level: (places[level.queue], -level.priority, level.queue),
+    def set_levels(self, levels: dict[Level, bool]) -> None:
+        """Select and rank the levels that this group serves. `levels` maps each level to whether its queue is paused."""
+        ranks = {q: p for q in {level.queue for level in levels} if (p := self.spec.rank(q)) is not None}
+        served = sorted(
+            (level for level, paused in levels.items() if not paused and level.queue in ranks),
+            key=lambda level: (ranks[level.queue], -level.priority, level.queue),
         )
-        self.suspects = [level for level in mine if level.suspect]
+        self.suspects = [level for level in served if level.suspect]
         self._ranks = [
             list(equals)
             for _, equals in groupby(
-                (level for level in mine if not level.suspect), lambda level: (places[level.queue], level.priority)
+                (level for level in served if not level.suspect), lambda level: (ranks[level.queue], level.priority)
             )
         ]
 
     def levels(self) -> list[Level]:
-        """Return where to claim, best first; queues of one pattern and one priority take turns at being first."""
+        """Return the levels to claim from, in order. Queues with the same pattern and priority take turns at being first."""
         self._turn += 1
         return [level for rank in self._ranks for level in _rotated(rank, self._turn)]
 
-    def room(self) -> int:
-        """Return how many deliveries to claim now."""
-        if time.monotonic() < self._rests_until:
+    def capacity(self) -> int:
+        """Return how many jobs to claim now."""
+        if time.monotonic() < self._backoff_until:
             return 0
-        room = self._room_now()
-        if room <= 0 and not self._wants_more:
+        capacity = self._current_capacity()
+        if capacity <= 0 and not self._wants_more:
             self._wants_more = True
-            room = self._room_now()  # Whoever ended before that was said has told nobody.
-        if room > 0:
+            # Check again: a job that ended before the flag was set did not call on_capacity.
+            capacity = self._current_capacity()
+        if capacity > 0:
             self._wants_more = False
-        return max(0, room)
+        return max(0, capacity)
 
-    def _room_now(self) -> int:
-        room = self.declared.threads - self.threads.busy + self._buffer_size() - self.threads.buffered
+    def _current_capacity(self) -> int:
+        capacity = self.spec.threads - self.threads.busy + self._buffer_size() - self.threads.buffered
         if pending := self.coroutines.pending:
-            room = min(room, self._most_coroutines - pending)
-        return room
+            capacity = min(capacity, self._max_coroutines - pending)
+        return capacity
 
     @property
-    def _most_coroutines(self) -> int:
-        return self.declared.threads * COROUTINES_PER_THREAD
+    def _max_coroutines(self) -> int:
+        return self.spec.threads * COROUTINES_PER_THREAD
 
-    def _is_roomier(self) -> bool:
-        """Return whether so much has been done that a claim is worth its while again."""
-        return self.threads.buffered * 2 <= self._buffer_size() and self.coroutines.pending * 2 <= self._most_coroutines
+    def _is_worth_claiming(self) -> bool:
+        """Return whether the buffer and the coroutine pool are both at most half full."""
+        return self.threads.buffered * 2 <= self._buffer_size() and self.coroutines.pending * 2 <= self._max_coroutines
 
     def _buffer_size(self) -> int:
         if not self._measured:
             return 0
-        work = self.declared.threads * BUFFER_SECONDS
-        return min(BUFFER_LIMIT, int(work / max(self._average, 1e-6)))
+        work = self.spec.threads * BUFFER_SECONDS
+        return min(MAX_BUFFERED_JOBS, int(work / max(self._average_seconds, 1e-6)))
 
     def put(self, deliveries: list[Delivery]) -> None:
-        """Give deliveries to the pools; a task not known yet is loaded by a thread, whatever its kind."""
+        """Pass jobs to the pools. A task that has not been imported yet goes to a thread first, even if it is async."""
         to_threads = []
         for delivery in deliveries:
             runnable = known(delivery)
@@ -126,36 +127,36 @@ class Capsule:
         if to_threads:
             if not self.threads.buffered:
                 self._filled_at = time.monotonic()
-            self.threads.put(to_threads, one_is_enough=self._measured and self._average < SHORT)
+            self.threads.put(to_threads, short_jobs=self._measured and self._average_seconds < SHORT_JOB_SECONDS)
 
-    def nudge(self) -> bool:
-        """Wake one more thread if the buffer does not move; return whether to ask again soon."""
-        return self.threads.nudge() or bool(self.threads.buffered)
+    def wake_if_stalled(self) -> bool:
+        """Wake one more thread if no buffered job has started. Return whether to call this again soon."""
+        return self.threads.wake_if_stalled() or bool(self.threads.buffered)
 
-    def stale(self) -> list[Delivery]:
-        """Take back a buffer from which nothing has started for a while: slow jobs are in front of it."""
+    def take_stale(self) -> list[Delivery]:
+        """Remove and return the buffered jobs if none has started for a while, because slow jobs occupy the threads."""
         now = time.monotonic()
         taken, since = self._taken_at
         if self.threads.taken != taken or not self.threads.buffered:
             self._taken_at = (self.threads.taken, now)
             return []
-        # What was put there since has its time too: else it would go back at once, and be claimed again at once.
-        if now - max(since, self._filled_at) < BUFFER_STALE:
+        # Count from the last refill too. Otherwise new jobs would be requeued and reclaimed in a tight loop.
+        if now - max(since, self._filled_at) < BUFFER_STALE_SECONDS:
             return []
-        self._average = max(self._average, now - since)
+        self._average_seconds = max(self._average_seconds, now - since)
         return self.threads.take_back()
 
     @property
     def running(self) -> int:
-        """Return how many jobs run."""
+        """Return the number of running jobs."""
         return self.threads.busy + self.coroutines.pending
 
     @property
     def empty(self) -> bool:
-        """Return whether nothing runs and nothing waits here."""
+        """Return whether no job is running or buffered."""
         return not self.threads.buffered and not self.running
 
-    # --- in the threads of the pools ------------------------------------------------------------------
+    # --- called in the pools' threads -------------------------------------------------------------------
 
     def _run(self, delivery: Delivery) -> None:
         run = self._prepare(delivery)
@@ -165,41 +166,42 @@ class Capsule:
     async def _arun(self, run: Run) -> None:
         try:
             outcome = await self._executor.arun(run)
-        except BaseException as error:  # A message without an outcome would be held, and beaten for, for ever.
+        except BaseException as error:  # A job without an outcome would have its lease renewed forever.
             outcome = self._executor.without_outcome(run, error)
         self._ended(outcome)
 
     def _prepare(self, delivery: Delivery) -> Run | None:
-        """Return a sync run, having sent an async one to the loop and reported one that cannot be."""
+        """Return the run of a sync job. Return None after starting an async job or reporting one that cannot run."""
         prepared: Any = self._executor.prepare(delivery)
         if not isinstance(prepared, Run):
             self._ended(prepared)
             return None
-        self._started(delivery)
+        self._on_started(delivery)
         if prepared.runnable.is_async:
             try:
                 self.coroutines.put(delivery, prepared)
-            except Exception as error:  # Without an outcome it would be held for ever, and the rest of its claim too.
-                self._rests_until = time.monotonic() + NOT_NOW  # Else it would put off all that others could run.
+            except Exception as error:  # Without an outcome, this job and the rest of its claim would be held forever.
+                # Stop claiming for a while. Otherwise this process would reschedule jobs that other workers could run.
+                self._backoff_until = time.monotonic() + NOT_NOW
                 self._ended(self._executor.not_now(prepared, "start of the event loop", error))
             return None
         return prepared
 
     def _ended(self, outcome: Outcome) -> None:
         ran_for = outcome.ran_for
-        self._average += ((ran_for - self._average) * WEIGHT) if self._measured else ran_for
+        self._average_seconds += ((ran_for - self._average_seconds) * AVERAGE_WEIGHT) if self._measured else ran_for
         self._measured = True
         outcome.delivery.ended = True
-        self._report(outcome)
+        self._on_outcome(outcome)
         if outcome.delivery.level.suspect:
-            self._roomier()  # The next suspect may start.
-        self._rested()
+            self._on_capacity()  # The next suspect may start.
+        self._notify_if_capacity()
 
-    def _rested(self) -> None:
-        """Say that there is room where there was none; a thread counts as busy until it is idle."""
-        if self._wants_more and self._is_roomier():
+    def _notify_if_capacity(self) -> None:
+        """Call `on_capacity` if the group was full and no longer is. A thread counts as busy until it goes idle."""
+        if self._wants_more and self._is_worth_claiming():
             self._wants_more = False
-            self._roomier()
+            self._on_capacity()
 
 
 def _rotated(levels: list[Level], turn: int) -> list[Level]:

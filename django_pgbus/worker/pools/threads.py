@@ -1,8 +1,9 @@
 """
-A pool of threads for sync tasks; threads are made when there is work for them.
+The thread pool for sync tasks. Threads are started on demand.
 
-Waking a thread costs more than running a short job, and threads that all run Python only wait for each other. So a
-put of short jobs wakes one thread, which runs what it finds; `nudge` wakes the next when nothing has moved since.
+Waking a thread costs more than running a short job, and threads that only run Python code compete for the GIL. Short jobs
+therefore wake a single thread, which works through the buffer. `wake_if_stalled()` wakes another one if no job has
+started since its last call.
 """
 
 from __future__ import annotations
@@ -19,9 +20,10 @@ from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy
 
 class ThreadPool:
     """
-    Up to `size` threads that run deliveries from one buffer.
+    Up to `size` threads that run jobs from a shared buffer.
 
-    `run` should not raise; what it raises is announced. What stands in the buffer has not started and can be taken back.
+    `run` should not raise. If it does, the error is reported through `loop_failed`. Jobs in the buffer have not started
+    and can be taken back.
     """
 
     def __init__(
@@ -29,56 +31,56 @@ class ThreadPool:
         size: int,
         run: Callable[[Delivery], None],
         name: str,
-        running: Callable[[int, int], None] = lambda number, id: None,
-        rested: Callable[[], None] = lambda: None,
+        set_running: Callable[[int, int], None] = lambda number, id: None,
+        on_idle: Callable[[], None] = lambda: None,
     ) -> None:
         """
-        Make a pool without threads yet.
+        Create the pool without starting any thread.
 
-        `running` is told (number of the thread, id) before each run, and (number, 0) after it; `rested` is called when
-        the last thread has gone idle, which is when it counts as busy no more.
+        `set_running` is called with (thread number, job id) before each run and with (thread number, 0) after it.
+        `on_idle` is called when the last busy thread goes idle.
         """
         self.size = size
-        self.taken = 0  # how many deliveries have left the buffer; only ever rises
+        self.taken = 0  # total number of jobs that threads have taken from the buffer
         self._run = run
-        self._running = running
-        self._rested = rested
+        self._set_running = set_running
+        self._on_idle = on_idle
         self._name = name
         self._buffer: deque[Delivery] = deque()
-        self._calls: SimpleQueue[bool] = SimpleQueue()  # one for each idle thread to be woken
+        self._wake_ups: SimpleQueue[bool] = SimpleQueue()  # each item wakes one idle thread
         self._lock = threading.Lock()
         self._threads = 0
         self._idle = 0
-        self._seen = 0
-        self._refused = False  # the last thread that was asked for
+        self._taken_at_last_check = 0
+        self._start_failed = False  # the last attempt to start a thread failed
 
-    def put(self, deliveries: Iterable[Delivery], *, one_is_enough: bool = False) -> None:
-        """Add to the buffer and wake threads for it: as many as there are deliveries, or one if none is awake."""
+    def put(self, deliveries: Iterable[Delivery], *, short_jobs: bool = False) -> None:
+        """Buffer the jobs and wake one thread per job. With `short_jobs`, wake one thread only if none is awake."""
         self._buffer.extend(deliveries)
         try:
             with self._lock:
                 awake = self._threads - self._idle
-                wanted = 1 - awake if one_is_enough else len(self._buffer)
+                wanted = 1 - awake if short_jobs else len(self._buffer)
                 for _ in range(min(wanted, self.size - awake)):
                     self._wake_one()
         except RuntimeError as error:
-            self._do_without(error)
+            self._report_start_failure(error)
 
-    def nudge(self) -> bool:
-        """Wake one more thread if nothing has left the buffer since the last call; return whether it is stuck."""
-        if not self._buffer or self.taken != self._seen:
-            self._seen = self.taken
+    def wake_if_stalled(self) -> bool:
+        """Wake one more thread if no job has left the buffer since the last call. Return whether the buffer is stalled."""
+        if not self._buffer or self.taken != self._taken_at_last_check:
+            self._taken_at_last_check = self.taken
             return False
         try:
             with self._lock:
                 if self._threads - self._idle < self.size:
                     self._wake_one()
         except RuntimeError as error:
-            self._do_without(error)
+            self._report_start_failure(error)
         return True
 
     def take_back(self) -> list[Delivery]:
-        """Empty the buffer and return what stood there; none of it has started."""
+        """Empty the buffer and return its jobs, none of which has started."""
         back = []
         while True:
             try:
@@ -88,62 +90,63 @@ class ThreadPool:
 
     @property
     def buffered(self) -> int:
-        """Return how many deliveries wait for a thread."""
+        """Return the number of jobs waiting for a thread."""
         return len(self._buffer)
 
     @property
     def busy(self) -> int:
-        """Return how many threads run a job."""
+        """Return the number of threads that are not idle."""
         return self._threads - self._idle
 
     def _wake_one(self) -> None:
-        """Wake a thread, or make one; under the lock. It counts as awake from here on."""
+        """Wake an idle thread or start a new one, and count it as busy. The caller must hold the lock."""
         if self._idle:
             self._idle -= 1
-            self._calls.put(True)
+            self._wake_ups.put(True)
         else:
             number = self._threads
             name = f"pgbus-{self._name}-{number}"
             threading.Thread(target=self._work, args=[number], name=name, daemon=True).start()
-            self._threads += 1  # Only now: the system may refuse it.
-            self._refused = False
+            self._threads += 1  # Counted after start(), which can fail.
+            self._start_failed = False
 
-    def _do_without(self, error: RuntimeError) -> None:
-        """Say once that there is no new thread; each nudge asks again, and a buffer that stands still is taken back."""
-        if not self._refused:
-            self._refused = True
+    def _report_start_failure(self, error: RuntimeError) -> None:
+        """Report once that a thread could not be started. `wake_if_stalled()` retries, and stalled jobs are requeued."""
+        if not self._start_failed:
+            self._start_failed = True
             announce("start of a thread", error)
 
     def _work(self, number: int) -> None:
-        take, run, running = self._buffer.popleft, self._run, self._running
-        jobs = adopt_thread()
+        take, run, set_running = self._buffer.popleft, self._run, self._set_running
+        job_context = adopt_thread()
         while True:
             try:
                 delivery = take()
             except IndexError:
-                _tidy(idle=True)
-                jobs.close_caches()
+                _clean_up(idle=True)
+                job_context.close_caches()
                 with self._lock:
-                    if self._buffer:  # It came while this thread tidied up.
+                    if self._buffer:  # A job arrived during the cleanup.
                         continue
                     self._idle += 1
                     all_idle = self._idle == self._threads
                 if all_idle:
-                    self._rested()
-                self._calls.get()
+                    self._on_idle()
+                self._wake_ups.get()
                 continue
             self.taken += 1
-            _tidy(idle=False)
-            running(number, delivery.id)
+            _clean_up(idle=False)
+            set_running(number, delivery.id)
             try:
                 run(delivery)
-            except BaseException as error:  # The next delivery needs this thread, and nobody would make another.
+            except BaseException as error:  # The thread must survive, because the pool would not replace it.
                 announce("thread of a pool", error)
-            running(number, 0)
+            set_running(number, 0)
 
 
-def _tidy(*, idle: bool) -> None:
+def _clean_up(*, idle: bool) -> None:
     try:
         tidy(idle=idle)
-    except Exception as error:  # Else the thread would end while it counts as busy, and its delivery be held for ever.
+    # Otherwise the thread would exit while counted as busy, and its job would be held forever.
+    except Exception as error:
         announce("tidying of connections", error)

@@ -1,7 +1,7 @@
 """
-What one child holds, as it reported it.
+The supervisor's record of one worker process, built from the reports that the process sends.
 
-Called for every job, so it is sets and dicts of plain values; rows are made only when the child has ended.
+It is updated for every job, so it stores plain tuples and ids. `Holding` objects are built only on request.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ SHORT_CLAIM: Final = 3  # fields: id, delivery, suspect
 
 
 class Holding(NamedTuple):
-    """A job the child had claimed and not ended."""
+    """A job that the worker process has claimed and not yet settled or requeued."""
 
     id: int
     delivery: int
     started: bool
     suspect: bool
-    running: bool | None = None  # by its board; None if it does not tell
+    running: bool | None = None  # according to the scoreboard; None if the scoreboard is not reliable
     claimed_at: int | None = None  # see `Token`
-    constraint: str | None = None  # "slot" or "event" if more than its own lease may need renewing
+    constraint: str | None = None  # "slot" or "event" if a slot or an event claim may need renewing too
 
 
 class TimedOut(NamedTuple):
-    """The run whose hard timeout ended the child."""
+    """The run whose hard timeout ended the worker process."""
 
     id: int  # 0 for a stream handler
     max_attempts: int | None = None
@@ -38,7 +38,7 @@ class TimedOut(NamedTuple):
 
 
 class Ledger:
-    """The books on one child."""
+    """The jobs, stream leases and status that one worker process has reported."""
 
     def __init__(self) -> None:
         self.state: dict[str, Any] = {}
@@ -46,33 +46,33 @@ class Ledger:
         self.done = 0
         self.timed_out: TimedOut | None = None
         self.leaving: int | None = None
-        self.start_error: tuple[str, bool] | None = None  # see starts.py
-        self.declared = False  # the subscriptions of its code are written
-        self.ran: frozenset[int] | None = None  # what its board said when it was last read
+        self.start_error: tuple[str, bool] | None = None  # see start_failures.py
+        self.declared = False  # the process has written its event subscriptions
+        self.ran: frozenset[int] | None = None  # the running job ids, as last read from the scoreboard
         self.ranges: dict[str, list[Any]] = {}  # the latest stream leases of each group; some may have ended
         self._claims: dict[int, tuple[Any, ...]] = {}
         self._started: set[int] = set()
-        self._kinds: dict[str, Callable[[Any], None]] = {
-            "claimed": self._claimed,
-            "started": self._start,
-            "ended": self._end,
+        self._handlers: dict[str, Callable[[Any], None]] = {
+            "claimed": self._on_claimed,
+            "started": self._on_started,
+            "ended": self._on_ended,
             "ranges": self.ranges.update,
-            "timed_out": self._time_out,
-            "state": self._tell,
-            "leaving": self._leave,
-            "declared": self._declare,
-            "start_error": self._fail_to_start,
+            "timed_out": self._on_timed_out,
+            "state": self._on_state,
+            "leaving": self._on_leaving,
+            "declared": self._on_declared,
+            "start_error": self._on_start_error,
         }
 
     def enter(self, message: tuple[Any, ...]) -> None:
-        """Enter one report; unknown kinds are passed over."""
+        """Apply one report. Unknown kinds are ignored."""
         kind, content = message
-        if entry := self._kinds.get(kind):
-            entry(content)
+        if handler := self._handlers.get(kind):
+            handler(content)
 
     @property
     def phase(self) -> str:
-        """Return what the child says it does: starting, running, draining or stopping."""
+        """Return the phase that the process last reported: starting, running, draining or stopping."""
         return str(self.state.get("state", "running")) if self.states else "starting"
 
     @property
@@ -84,7 +84,7 @@ class Ledger:
         return len(self._claims)
 
     def held(self) -> list[Holding]:
-        """Return what the child holds; what its board shows has started, however late the report."""
+        """Return the jobs that the process holds. A job on the scoreboard counts as started even without a report."""
         ran = self.ran
         return [
             Holding(
@@ -98,7 +98,7 @@ class Ledger:
             for id, delivery, suspect, *more in self._claims.values()
         ]
 
-    def _claimed(self, claims: Iterable[tuple[Any, ...]]) -> None:
+    def _on_claimed(self, claims: Iterable[tuple[Any, ...]]) -> None:
         shared: tuple[Any, ...] = ()  # A short claim has the `claimed_at` of the one before it.
         for claim in claims:
             if len(claim) > SHORT_CLAIM:
@@ -107,28 +107,28 @@ class Ledger:
                 self._claims[claim[0]] = claim + shared
             self._started.discard(claim[0])
 
-    def _start(self, ids: list[int]) -> None:
-        # The report of a start is lazy and may come after that of its end.
+    def _on_started(self, ids: list[int]) -> None:
+        # Starts are reported with a delay, so one can arrive after the job's end.
         self._started.update(id for id in ids if id in self._claims)
 
-    def _end(self, ids: list[int]) -> None:
+    def _on_ended(self, ids: list[int]) -> None:
         self.done += len(ids)
         self._started.difference_update(ids)
         for id in ids:
             self._claims.pop(id, None)
 
-    def _time_out(self, job: int | tuple[Any, ...]) -> None:
+    def _on_timed_out(self, job: int | tuple[Any, ...]) -> None:
         self.timed_out = TimedOut(*job) if isinstance(job, tuple) else TimedOut(job)
 
-    def _tell(self, state: dict[str, Any]) -> None:
+    def _on_state(self, state: dict[str, Any]) -> None:
         self.state = state
         self.states += 1
 
-    def _fail_to_start(self, error: tuple[str, bool]) -> None:
+    def _on_start_error(self, error: tuple[str, bool]) -> None:
         self.start_error = error
 
-    def _leave(self, code: int) -> None:
+    def _on_leaving(self, code: int) -> None:
         self.leaving = code
 
-    def _declare(self, done: bool) -> None:  # noqa: FBT001
+    def _on_declared(self, done: bool) -> None:  # noqa: FBT001
         self.declared = done

@@ -9,7 +9,7 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus import subscribe
-from django_pgbus.worker.loops.heartbeat import Heart
+from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
 from tests.processes.tasks import arecord, record, value_of
 
 
@@ -17,7 +17,7 @@ def at_once(exception: BaseException, event: Any) -> float:
     return 0.0
 
 
-def heart_stands_still(self: Heart) -> float:
+def heart_stands_still(self: HeartbeatLoop) -> float:
     return 3600.0
 
 
@@ -27,7 +27,7 @@ def slow(event: Any) -> None:
     name, first = event.payload["name"], not value_of(event.payload["name"], "began")
     record(name, "began")
     if first and event.payload.get("stops_the_heart"):
-        Heart.work = heart_stands_still  # type: ignore[method-assign]
+        HeartbeatLoop.work = heart_stands_still  # type: ignore[method-assign]
     time.sleep(event.payload["seconds"] if first else 0)
     connections.close_all()
     record(name, "ended")

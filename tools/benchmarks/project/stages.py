@@ -49,10 +49,10 @@ def numbers(deliveries: list[Any]) -> list[int]:
 def watch() -> None:
     """Let the stations write."""
     from django_pgbus.queues.claimer import Line
-    from django_pgbus.worker.loops.fetch import Consumer
-    from django_pgbus.worker.pools.queue_group import Capsule
+    from django_pgbus.worker.loops.fetch import FetchLoop
+    from django_pgbus.worker.pools.queue_group import QueueGroup
 
-    hear, read, claim, run = Consumer.hear, Consumer._read_notes, Line.claim, Capsule._run
+    hear, read, claim, run = FetchLoop.on_notifications, FetchLoop._read_notifications, Line.claim, QueueGroup._run
 
     @functools.wraps(hear)
     def heard(self: Any, notes: list[Any]) -> None:
@@ -62,7 +62,7 @@ def watch() -> None:
 
     @functools.wraps(read)
     def woken(self: Any) -> None:
-        if self._notes:
+        if self._notifications:
             note("woken")
         read(self)
 
@@ -82,9 +82,9 @@ def watch() -> None:
         run(self, delivery)
 
     for owner, name, replaced in (
-        (Consumer, "hear", heard),
-        (Consumer, "_read_notes", woken),
+        (FetchLoop, "on_notifications", heard),
+        (FetchLoop, "_read_notifications", woken),
         (Line, "claim", claimed),
-        (Capsule, "_run", taken),
+        (QueueGroup, "_run", taken),
     ):
         setattr(owner, name, replaced)

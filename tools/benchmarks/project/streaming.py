@@ -16,7 +16,7 @@ from django_pgbus.streams import groups, partitions
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import Fence, check_session
-from django_pgbus.worker.loops.streams import RELAXED
+from django_pgbus.worker.loops.streams import ASYNC_COMMIT
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver
 from tools.benchmarks.project.followed.streams import log
@@ -100,7 +100,7 @@ def claims(entries: int) -> dict[str, float]:
         SETTLED_IN.hold()
         prepare_statements(own)
         PIN_PLANS.hold()
-        RELAXED.hold()
+        ASYNC_COMMIT.hold()
         _claims(entries)  # The session meets each partition for the first time.
         groups.rewind("bench", "bench", 0)
         return _claims(entries)
