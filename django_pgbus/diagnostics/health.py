@@ -1,9 +1,11 @@
 """
-Whether everything works, in a word and with reasons: OK, DEGRADED or STALLED.
+Summarize the health of the system as OK, DEGRADED or STALLED, with reasons.
 
-STALLED: work waits, and nobody can be expected to do it. DEGRADED: it is done, but something needs a person, or soon will.
-A reason says what is so and since when; what to do about it stands in the admin and in `pgbus_doctor`. One number is not
-enough for STALLED: a job that was enqueued this moment, or a queue whose workers are all busy, is nothing of the kind.
+STALLED means that jobs are waiting and no worker can be expected to run them. DEGRADED means that jobs are being run,
+but something needs an operator's attention now or soon. A backlog alone is not STALLED: the jobs may have just been
+enqueued, or all workers may be busy.
+
+Each reason describes a problem. The admin and `pgbus_doctor` explain how to fix it.
 """
 
 from __future__ import annotations
@@ -29,18 +31,18 @@ from django_pgbus.worker.stats import WorkerStats
 
 T = TypeVar("T")
 
-UNTOUCHED: Final = 60.0  # seconds that a job may wait although those who serve its queue run nothing
-BEHIND: Final = 300.0  # seconds that a job may wait while they are busy
-OVERDUE: Final = 60.0  # seconds within which what is due has moved into the line
+MAX_IDLE_WAIT_SECONDS: Final = 60.0  # A queue is stalled if a job waits this long while its workers are idle.
+MAX_BUSY_WAIT_SECONDS: Final = 300.0  # A queue is behind if a job waits longer while its workers are busy.
+MAX_OVERDUE_SECONDS: Final = 60.0  # A queue is stalled if a due job is still delayed after this long.
 MINUTE: Final = 60
 HOUR: Final = 3600
 DAY: Final = 86400
 NAMED: Final = 3
-MOST_REASONS: Final = 50
+MAX_REASONS: Final = 50
 
 
 class Status(StrEnum):
-    """The word."""
+    """The overall health status."""
 
     OK = "OK"
     DEGRADED = "DEGRADED"
@@ -49,7 +51,7 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reason:
-    """Why it is not OK, in a sentence, and how bad that is."""
+    """A one-sentence description of a problem, with its severity."""
 
     status: Status
     text: str
@@ -57,7 +59,11 @@ class Reason:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verdict:
-    """The word, the reasons (the worst first), and the numbers it was made of; what could not be looked at is None."""
+    """
+    The overall status, its reasons (worst first) and the statistics behind it.
+
+    A statistic is None if its query failed.
+    """
 
     status: Status
     reasons: Sequence[str]
@@ -68,7 +74,7 @@ class Verdict:
 
     @property
     def totals(self) -> Totals | None:
-        """Return the sums over the queues."""
+        """Return the job counts summed over all queues."""
         return None if self.queues is None else queue_stats.totals(self.queues)
 
 
@@ -76,23 +82,23 @@ Reasons = Iterator[Reason]
 
 
 def verdict() -> Verdict:
-    """Return how everything is; asks a fixed number of times, and a look that fails keeps no other from being made."""
+    """Return the health report. The number of queries is fixed, and a failed query does not prevent the others."""
     found: list[Reason] = []
-    workers = _look(found, "The workers", worker_stats.workers)
-    queues = _look(found, "The queues", queue_stats.queues)
-    parked = _look(found, "The parked jobs", lambda: concurrency_stats.parked())
-    alarms = _look(found, "The streams", stream_stats.alarms)
-    subscribed = _look(found, "The subscriptions", lambda: event_stats.subscriptions())
-    oldest = _look(found, "The open transactions", lambda: database_stats.transactions().oldest)
+    workers = _try_query(found, "The workers", worker_stats.workers)
+    queues = _try_query(found, "The queues", queue_stats.queues)
+    parked = _try_query(found, "The parked jobs", lambda: concurrency_stats.parked())
+    alarms = _try_query(found, "The streams", stream_stats.alarms)
+    subscribed = _try_query(found, "The subscriptions", lambda: event_stats.subscriptions())
+    oldest = _try_query(found, "The open transactions", lambda: database_stats.transactions().oldest)
     if workers is not None:
-        found += _of_workers(workers)
+        found += _worker_reasons(workers)
     if workers is not None and queues is not None:
-        found += _of_queues(queues, workers)
+        found += _backlog_reasons(queues, workers)
     if workers is not None and subscribed is not None:
-        found += _of_subscriptions({one.queue for one in subscribed}, queues or (), workers)
+        found += _subscription_reasons({one.queue for one in subscribed}, queues or (), workers)
     if alarms is not None:
-        found += _of_streams(alarms.refusing, alarms.paused, alarms.dead)
-    if oldest is not None and oldest > problems.HELD_LONG:
+        found += _stream_reasons(alarms.refusing, alarms.paused, alarms.dead)
+    if oldest is not None and oldest > problems.LONG_TRANSACTION_SECONDS:
         found.append(
             _degraded(f"A transaction has been open for {age(oldest)} and prevents vacuum from removing dead rows.")
         )
@@ -100,7 +106,7 @@ def verdict() -> Verdict:
     others = [reason.text for reason in found if reason.status is Status.DEGRADED]
     return Verdict(
         status=Status.STALLED if worst else Status.DEGRADED if others else Status.OK,
-        reasons=_bounded(worst + others),
+        reasons=_truncated(worst + others),
         queues=queues,
         workers=workers,
         parked=None if parked is None else sum((of_kind.number for of_kind in parked), Count(0)),
@@ -108,13 +114,13 @@ def verdict() -> Verdict:
     )
 
 
-def _bounded(reasons: list[str]) -> tuple[str, ...]:
-    more = len(reasons) - MOST_REASONS
-    return tuple(reasons) if more <= 0 else (*reasons[:MOST_REASONS], f"And {more:,} more reasons.")
+def _truncated(reasons: list[str]) -> tuple[str, ...]:
+    more = len(reasons) - MAX_REASONS
+    return tuple(reasons) if more <= 0 else (*reasons[:MAX_REASONS], f"And {more:,} more reasons.")
 
 
 def age(seconds: float) -> str:
-    """Return a duration in its two largest units, in English."""
+    """Format a duration in English, using its two largest units."""
     whole = round(max(0.0, seconds))
     if whole < MINUTE:
         return f"{whole} s"
@@ -126,15 +132,17 @@ def age(seconds: float) -> str:
 
 
 def many(count: Count | int, one: str, more: str = "") -> str:
-    """Return a number with its noun, in English."""
+    """Format a count with its English noun: `one` is the singular, and `more` the plural if adding "s" is wrong."""
     count = count if isinstance(count, Count) else Count(count)
     return f"{count} {one if count == Count(1) else more or one + 's'}"
 
 
-def _look(found: list[Reason], subject: str, look: Callable[[], T]) -> T | None:
+def _try_query(found: list[Reason], subject: str, query: Callable[[], T]) -> T | None:
     try:
-        with transaction.atomic(using=database()):  # one that fails must not end the transaction it stands in
-            return look()
+        with transaction.atomic(
+            using=database()
+        ):  # The savepoint keeps a failure from aborting the caller's transaction.
+            return query()
     except DatabaseError as error:
         if is_connection_loss(error):
             raise
@@ -142,12 +150,12 @@ def _look(found: list[Reason], subject: str, look: Callable[[], T]) -> T | None:
         return None
 
 
-def _of_workers(workers: Sequence[WorkerStats]) -> Reasons:
-    if silent := problems.silent(workers):
+def _worker_reasons(workers: Sequence[WorkerStats]) -> Reasons:
+    if silent := problems.unresponsive_workers(workers):
         since = age(min(worker.silent_for for worker in silent))
         count = many(len(silent), "worker is", "workers are")
         yield _degraded(f"{count} unresponsive (last heartbeat {since} ago): {_names(silent)}.")
-    if deaf := problems.deaf(workers):
+    if deaf := problems.polling_only_workers(workers):
         count = many(len(deaf), "worker is", "workers are")
         yield _degraded(f"{count} not receiving notifications (polling only): {_names(deaf)}.")
     taking = [worker for worker in workers if worker.takes_jobs]
@@ -155,15 +163,15 @@ def _of_workers(workers: Sequence[WorkerStats]) -> Reasons:
         yield _degraded("No worker is the dispatcher: sweeps and repairs wait until one is elected.")
 
 
-def _of_queues(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Reasons:
+def _backlog_reasons(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Reasons:
     totals = queue_stats.totals(queues)
     if dead := totals.dead:
         yield _degraded(f"{many(dead, 'dead letter')} {'needs' if dead == Count(1) else 'need'} attention.")
-    for queue in problems.held_up(queues):
+    for queue in problems.paused_queues_with_jobs(queues):
         by = f" by {queue.paused_by}" if queue.paused_by else ""
-        yield _degraded(f"Queue {queue.name} is paused{by}: {_what_waits(queue)}.")
+        yield _degraded(f"Queue {queue.name} is paused{by}: {_describe_backlog(queue)}.")
     waiting = [queue for queue in queues if not queue.paused and (queue.ready or _is_overdue(queue))]
-    if problems.nobody(workers):
+    if problems.no_queue_workers(workers):
         if waiting:
             names = _listed([queue.name for queue in waiting])
             for_how_long = "" if totals.oldest_ready is None else f" (the oldest for {age(totals.oldest_ready)})"
@@ -171,38 +179,40 @@ def _of_queues(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> 
         else:
             yield _degraded("No running worker serves any queue. Enqueued jobs will not run.")
         return
-    unserved = {queue.name for queue in problems.unserved(waiting, workers)}
+    unserved = {queue.name for queue in problems.unserved_queues(waiting, workers)}
     for queue in waiting:
         if queue.name in unserved:
-            yield _degraded(f"No running worker serves queue {queue.name}: {_what_waits(queue)}.")
+            yield _degraded(f"No running worker serves queue {queue.name}: {_describe_backlog(queue)}.")
         else:
-            yield from _of_queue(queue, worker_stats.serving(queue.name, workers))
+            yield from _served_queue_reasons(queue, worker_stats.serving(queue.name, workers))
 
 
-def _of_queue(queue: QueueStats, serving: Sequence[WorkerStats]) -> Reasons:
+def _served_queue_reasons(queue: QueueStats, serving: Sequence[WorkerStats]) -> Reasons:
     waits = queue.oldest_ready or 0.0
     if _is_overdue(queue):
         yield _stalled(
             f"Queue {queue.name}: delayed jobs are overdue by {age(-(queue.next_due or 0.0))}, and no worker is "
             "moving them to the queue."
         )
-    if not queue.ready or waits < UNTOUCHED:
+    if not queue.ready or waits < MAX_IDLE_WAIT_SECONDS:
         return
     if not queue.running and not any(worker.running for worker in serving):
-        yield _stalled(f"Queue {queue.name}: {_what_waits(queue)}, but its workers are idle.")
-    elif waits > BEHIND:
-        yield _degraded(f"Queue {queue.name} is behind: {_what_waits(queue)}.")
+        yield _stalled(f"Queue {queue.name}: {_describe_backlog(queue)}, but its workers are idle.")
+    elif waits > MAX_BUSY_WAIT_SECONDS:
+        yield _degraded(f"Queue {queue.name} is behind: {_describe_backlog(queue)}.")
 
 
-def _of_subscriptions(subscribed: set[str], queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Reasons:
-    if problems.nobody(workers):
+def _subscription_reasons(
+    subscribed: set[str], queues: Sequence[QueueStats], workers: Sequence[WorkerStats]
+) -> Reasons:
+    if problems.no_queue_workers(workers):
         return  # said already
-    said = {queue.name for queue in queues if queue.ready}
-    if unserved := problems.unheard(subscribed - said, workers):
+    already_reported = {queue.name for queue in queues if queue.ready}
+    if unserved := problems.unserved_subscription_queues(subscribed - already_reported, workers):
         yield _degraded(f"Handlers are subscribed, and no running worker serves their queue: {_listed(unserved)}.")
 
 
-def _of_streams(refusing: Sequence[str], paused: Sequence[str], dead: Count) -> Reasons:
+def _stream_reasons(refusing: Sequence[str], paused: Sequence[str], dead: Count) -> Reasons:
     if refusing:
         yield _degraded(
             f"A consumer group is halted because its cursor does not match the stream: {_listed(refusing)}."
@@ -215,10 +225,10 @@ def _of_streams(refusing: Sequence[str], paused: Sequence[str], dead: Count) -> 
 
 
 def _is_overdue(queue: QueueStats) -> bool:
-    return queue.next_due is not None and queue.next_due < -OVERDUE
+    return queue.next_due is not None and queue.next_due < -MAX_OVERDUE_SECONDS
 
 
-def _what_waits(queue: QueueStats) -> str:
+def _describe_backlog(queue: QueueStats) -> str:
     if not queue.ready:
         return f"{many(queue.delayed, 'delayed job')} waiting"
     oldest = "" if queue.oldest_ready is None else f", the oldest for {age(queue.oldest_ready)}"

@@ -1,7 +1,8 @@
 """
-Why a job waits, in words.
+Describe the status of a job and explain why it is waiting.
 
-One answer for everybody who asks: it is made of a job's own row, the pauses and the workers of this moment.
+The admin and the MCP server both use these descriptions. They are computed from the job's row, the paused queues and
+the registered workers.
 """
 
 from __future__ import annotations
@@ -28,17 +29,17 @@ Text = str | Promise
 
 
 class Kind(StrEnum):
-    """What can be said of a job at a glance."""
+    """The broad category of a status. The admin uses it to choose a colour."""
 
     READY = "ready"
     RUNNING = "running"
-    WAITING = "waiting"  # something has to happen first: a time, a person, a worker
-    LOST = "lost"  # its worker is silent
+    WAITING = "waiting"  # for its due time, an operator or a worker
+    LOST = "lost"  # needs attention, for example because its worker is unresponsive
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """How a job stands: `state` in a word or two, `reason` in a sentence, and the `command` that mends it, if one does."""
+    """The status of a job: a short `state` label, a one-sentence `reason`, and a `command` that fixes it, if any."""
 
     kind: Kind
     state: Text
@@ -48,19 +49,19 @@ class Standing:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Situation:
-    """What the standing of any job depends on."""
+    """A snapshot of the paused queues and the workers, which the status of every job depends on."""
 
     pauses: Pauses
     workers: Sequence[WorkerStats]
 
     def name_of(self, worker: UUID | str | None) -> str:
-        """Return how people call a worker: its name, or its id once it is forgotten."""
+        """Return the worker's name, or its id if the worker is no longer registered."""
         wanted = str(worker or "")
         return next((known.name for known in self.workers if str(known.id) == wanted), wanted)
 
 
-class InLine(Protocol):
-    """A job in the line, as the table has it."""
+class QueuedJobRow(Protocol):
+    """The fields needed from a ready or running job."""
 
     queue: str
     suspect: bool
@@ -69,8 +70,8 @@ class InLine(Protocol):
     worker: UUID | None
 
 
-class Later(Protocol):
-    """A delayed job, as the table has it."""
+class DelayedJobRow(Protocol):
+    """The fields needed from a delayed job."""
 
     queue: str
     due_at: datetime
@@ -78,8 +79,8 @@ class Later(Protocol):
     attempts: int
 
 
-class Blocked(Protocol):
-    """A parked job, as the table has it."""
+class ParkedJobRow(Protocol):
+    """The fields needed from a parked job."""
 
     queue: str
     waits_for: str
@@ -87,26 +88,30 @@ class Blocked(Protocol):
 
 
 def situation() -> Situation:
-    """Return what holds now; two queries."""
+    """Read the paused queues and the workers, using two queries."""
     return Situation(pauses=queue_stats.pauses(), workers=stats.workers())
 
 
-SILENT: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
-SILENT_UNSERVED: Final = _(
+LEASE_EXPIRED: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
+LEASE_EXPIRED_UNSERVED: Final = _(
     "Worker %(worker)s stopped responding, and no other worker serves queue %(queue)s. The job will run again "
     "as soon as one does."
 )
-SILENT_DISCARDED: Final = _("Worker %(worker)s stopped responding. The job will be discarded and will not run again.")
-TOLD: Final = _(
+LEASE_EXPIRED_DISCARDED: Final = _(
+    "Worker %(worker)s stopped responding. The job will be discarded and will not run again."
+)
+DISCARD_REQUESTED: Final = _(
     "Discard requested. Worker %(worker)s will be notified at its next heartbeat; if the job succeeds first, "
     "it counts as succeeded."
 )
-RUNS: Final = _("The job is running on worker %(worker)s.")
+RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
 PAUSED: Final = _("Queue %(queue)s is paused. Workers will not claim its jobs until it is resumed.")
-NOBODY: Final = _("No worker is running.")
+NO_WORKER: Final = _("No worker is running.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
-ALONE: Final = _("The process running this job exited or stopped responding. The job will be rerun in isolation.")
-NEXT: Final = _("The job is waiting for the next free worker.")
+RERUN_IN_ISOLATION: Final = _(
+    "The process running this job exited or stopped responding. The job will be rerun in isolation."
+)
+WAITING_FOR_WORKER: Final = _("The job is waiting for the next free worker.")
 SCHEDULED: Final = _("The job is scheduled for a later time.")
 RETRY: Final = _("The last attempt failed. The job will be retried when it is due.")
 SNOOZED: Final = _("The job asked to run later. Snoozing does not count as an attempt.")
@@ -117,13 +122,13 @@ OWNED: Final = _(
 OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
 DUE: Final = _("The job is due and will be moved to its queue shortly.")
 
-PASSED_OVER: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
-FOR_ITS_TIME: Final = _("The job is parked until it is due. It will then request the slot or key that it needs.")
-FOR_A_SLOT: Final = _(
+PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
+PARKED_UNTIL_DUE: Final = _("The job is parked until it is due. It will then request the slot or key that it needs.")
+PARKED_FOR_SLOT: Final = _(
     "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
     "priority, oldest first."
 )
-FOR_A_KEY: Final = _(
+PARKED_FOR_KEY: Final = _(
     "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
 )
 
@@ -132,24 +137,24 @@ NO_CODE: Final = _(
     "worker cannot import it either, each run counts as a failed attempt."
 )
 
-WHY_LATER: Final = {"scheduled": SCHEDULED, "retry": RETRY, "snoozed": SNOOZED, "owned": OWNED}
-STATE_LATER: Final = {
+DELAY_REASONS: Final = {"scheduled": SCHEDULED, "retry": RETRY, "snoozed": SNOOZED, "owned": OWNED}
+DELAY_LABELS: Final = {
     "scheduled": _("scheduled"),
     "retry": _("retrying"),
     "snoozed": _("snoozed"),
     "owned": _("owned"),
 }
 
-ENDED: Final[dict[str, tuple[Kind, Text]]] = {
+FINISHED_LABELS: Final[dict[str, tuple[Kind, Text]]] = {
     "succeeded": (Kind.READY, _("succeeded")),
-    "skipped": (Kind.READY, _("skipped")),  # somebody else did the work, so all is well
+    "skipped": (Kind.READY, _("skipped")),  # not a problem: another delivery handled the event
     "discarded": (Kind.WAITING, _("discarded")),
     "dead": (Kind.LOST, _("dead")),
 }
 
 
 def standing(job: Any, now: Situation) -> Standing:
-    """Return how a job stands by its `state`; of one that has ended, whoever shows it says why."""
+    """Return the status of a job in any state. For a finished job, the caller must supply the reason."""
     match job.state:
         case "ready" | "running":
             return in_line(job, now)
@@ -161,81 +166,93 @@ def standing(job: Any, now: Situation) -> Standing:
 
 
 def ended(state: str, reason: Text = "") -> Standing:
-    """Return how a job stands that has ended."""
-    kind, word = ENDED.get(state, (Kind.READY, state))
-    return Standing(kind=kind, state=word, reason=reason)
+    """Return the status of a finished job."""
+    kind, label = FINISHED_LABELS.get(state, (Kind.READY, state))
+    return Standing(kind=kind, state=label, reason=reason)
 
 
-def in_line(job: InLine, now: Situation) -> Standing:
-    """Return how a job in the line stands."""
+def in_line(job: QueuedJobRow, now: Situation) -> Standing:
+    """Return the status of a ready or running job."""
     if job.leased_until is not None:
         names = {"worker": now.name_of(job.worker), "queue": job.queue}
         if job.leased_until < now.pauses.now:
-            return _silent(job, names, now)
+            return _expired_lease_status(job, names, now)
         if job.discard_requested:
-            return Standing(kind=Kind.RUNNING, state=_("discarding"), reason=TOLD % names)
-        return Standing(kind=Kind.RUNNING, state=_("running"), reason=RUNS % names)
+            return Standing(kind=Kind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
+        return Standing(kind=Kind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
     if job.queue in now.pauses.queues:
         return Standing(kind=Kind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
-    if unserved := _unserved(job.queue, now):
-        return Standing(kind=Kind.WAITING, state=_("no worker"), reason=unserved, command=start(job.queue, now))
-    return Standing(kind=Kind.READY, state=_("ready"), reason=ALONE if job.suspect else NEXT)
+    if unserved := _unserved_reason(job.queue, now):
+        return Standing(
+            kind=Kind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
+        )
+    return Standing(kind=Kind.READY, state=_("ready"), reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER)
 
 
-def later(job: Later, now: Situation) -> Standing:
-    """Return how a delayed job stands."""
+def later(job: DelayedJobRow, now: Situation) -> Standing:
+    """Return the status of a delayed job."""
     if job.due_at > now.pauses.now:
-        state = STATE_LATER.get(job.reason, job.reason)
-        return Standing(kind=Kind.WAITING, state=state, reason=WHY_LATER.get(job.reason, ""))
+        state = DELAY_LABELS.get(job.reason, job.reason)
+        return Standing(kind=Kind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
     if not any(worker.takes_jobs for worker in now.workers):
-        return Standing(kind=Kind.LOST, state=_("overdue"), reason=OVERDUE, command=start(job.queue, now))
+        return Standing(kind=Kind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now))
     return Standing(kind=Kind.READY, state=_("due"), reason=DUE)
 
 
-def parked(job: Blocked, now: Situation) -> Standing:
-    """Return how a parked job stands."""
+def parked(job: ParkedJobRow, now: Situation) -> Standing:
+    """Return the status of a parked job."""
     if job.due_at is not None:
         if job.due_at > now.pauses.now:
-            return Standing(kind=Kind.WAITING, state=_("not due yet"), reason=FOR_ITS_TIME)
+            return Standing(kind=Kind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
         if not any(worker.takes_jobs for worker in now.workers):
-            return Standing(kind=Kind.LOST, state=_("overdue"), reason=OVERDUE, command=start(job.queue, now))
+            return Standing(
+                kind=Kind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
+            )
         return Standing(kind=Kind.READY, state=_("due"), reason=DUE)
     if job.queue in now.pauses.queues:
-        return Standing(kind=Kind.WAITING, state=_("queue paused"), reason=PASSED_OVER % {"queue": job.queue})
+        return Standing(
+            kind=Kind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
+        )
     if job.waits_for == "key":
-        return Standing(kind=Kind.WAITING, state=_("waiting for its key"), reason=FOR_A_KEY)
-    return Standing(kind=Kind.WAITING, state=_("waiting for a slot"), reason=FOR_A_SLOT)
+        return Standing(kind=Kind.WAITING, state=_("waiting for its key"), reason=PARKED_FOR_KEY)
+    return Standing(kind=Kind.WAITING, state=_("waiting for a slot"), reason=PARKED_FOR_SLOT)
 
 
 def with_code(standing: Standing, *, has_code: bool) -> Standing:
-    """Return how a job stands, or, if it would run and cannot since nothing is found at its path, that."""
+    """Replace a ready status with "task not found" if the job's task cannot be imported."""
     if has_code or standing.kind is not Kind.READY:
         return standing
     return replace(standing, kind=Kind.LOST, state=_("task not found"), reason=NO_CODE)
 
 
-def start(queue: str, now: Situation) -> str:
-    """Return the command that starts a worker for a queue: the usual one if there is none at all."""
+def runworker_command(queue: str, now: Situation) -> str:
+    """
+    Return the command that starts a worker for `queue`.
+
+    Omit --queues if no worker is running and the default serves it.
+    """
     if not any(worker.takes_jobs for worker in now.workers):
-        usual = any(capsule.serves(queue) for capsule in parse_queues(get_settings().QUEUES, threads=1))
-        if usual:
+        served_by_default = any(
+            queue_group.serves(queue) for queue_group in parse_queues(get_settings().QUEUES, threads=1)
+        )
+        if served_by_default:
             return "manage.py runworker"
     return f"manage.py runworker --queues {shlex.quote(queue)}"
 
 
-def _silent(job: InLine, names: dict[str, str], now: Situation) -> Standing:
-    """Return how a job stands whose worker holds it and does not beat any more."""
+def _expired_lease_status(job: QueuedJobRow, names: dict[str, str], now: Situation) -> Standing:
+    """Return the status of a claimed job whose lease has expired."""
     state = _("worker unresponsive")
     if job.discard_requested:
-        return Standing(kind=Kind.LOST, state=state, reason=SILENT_DISCARDED % names)
+        return Standing(kind=Kind.LOST, state=state, reason=LEASE_EXPIRED_DISCARDED % names)
     if not stats.serving(job.queue, now.workers):
-        command = start(job.queue, now)
-        return Standing(kind=Kind.LOST, state=state, reason=SILENT_UNSERVED % names, command=command)
-    return Standing(kind=Kind.LOST, state=state, reason=SILENT % names)
+        command = runworker_command(job.queue, now)
+        return Standing(kind=Kind.LOST, state=state, reason=LEASE_EXPIRED_UNSERVED % names, command=command)
+    return Standing(kind=Kind.LOST, state=state, reason=LEASE_EXPIRED % names)
 
 
-def _unserved(queue: str, now: Situation) -> Text:
-    """Return why nobody works on a queue, or nothing."""
+def _unserved_reason(queue: str, now: Situation) -> Text:
+    """Return a message if no running worker serves `queue`, otherwise an empty string."""
     if not any(worker.takes_jobs for worker in now.workers):
-        return NOBODY
+        return NO_WORKER
     return "" if stats.serving(queue, now.workers) else NOT_SERVED % {"queue": queue}

@@ -1,7 +1,8 @@
 """
-Read-only: what keeps workers slow or jobs waiting.
+Detect the conditions that slow workers down or leave jobs waiting.
 
-Whoever tells it, tells these facts: `verdict.py` in plain English, the overview of the admin in the reader's language.
+The health report (`health.py`) and the admin's overview page both use these checks and thresholds, so that they agree.
+Nothing here writes to the database.
 """
 
 from __future__ import annotations
@@ -19,17 +20,18 @@ from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker.stats import Health, WorkerStats, serving
 
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
-HELD_LONG: Final = OLD
-LOOKED_AT: Final = 500  # of the line, and of what is delayed: the oldest
-MOST_PATHS: Final = 50
+LONG_TRANSACTION_SECONDS: Final = OLD
+TASK_SAMPLE_ROWS: Final = 500  # the oldest rows read from each of pgbus_messages and pgbus_delayed
+MAX_TASK_PATHS: Final = 50
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Held:
+class OpenTransaction:
     """
-    An open transaction: of a session (`name` is its process), or a prepared one (`name` is its gid).
+    An open transaction. `name` is the backend's process id, or the gid of a prepared transaction.
 
-    `about` says whose: application, role and state. While `holds_snapshot`, no dead row of any table can go.
+    `about` lists its application, role and state. While `holds_snapshot` is true, vacuum cannot remove newer dead rows
+    from any table.
     """
 
     prepared: bool
@@ -39,50 +41,50 @@ class Held:
     holds_snapshot: bool
 
 
-def nobody(workers: Iterable[WorkerStats]) -> bool:
-    """Return whether no running worker takes jobs; one that only follows streams does not."""
+def no_queue_workers(workers: Iterable[WorkerStats]) -> bool:
+    """Return True if no running worker serves a queue. Workers that only consume streams do not count."""
     return not any(worker.takes_jobs and worker.queues for worker in workers)
 
 
-def silent(workers: Iterable[WorkerStats]) -> list[WorkerStats]:
-    """Return the workers that neither beat nor said that they end."""
+def unresponsive_workers(workers: Iterable[WorkerStats]) -> list[WorkerStats]:
+    """Return the workers that stopped sending heartbeats without shutting down."""
     return [worker for worker in workers if worker.health is Health.SILENT]
 
 
-def deaf(workers: Iterable[WorkerStats]) -> list[WorkerStats]:
-    """Return the workers that hear no notifications."""
+def polling_only_workers(workers: Iterable[WorkerStats]) -> list[WorkerStats]:
+    """Return the workers that are not receiving notifications and only poll."""
     return [worker for worker in workers if worker.health is Health.DEAF]
 
 
-def unserved(queues: Iterable[QueueStats], workers: Sequence[WorkerStats]) -> list[QueueStats]:
-    """Return the queues that hold ready jobs and are served by nobody; of a paused one that makes no difference."""
+def unserved_queues(queues: Iterable[QueueStats], workers: Sequence[WorkerStats]) -> list[QueueStats]:
+    """Return the queues that have ready jobs, are not paused, and are not served by any running worker."""
     return [queue for queue in queues if queue.ready and not queue.paused and not serving(queue.name, workers)]
 
 
-def held_up(queues: Iterable[QueueStats]) -> list[QueueStats]:
-    """Return the paused queues in which jobs wait, be it for their time."""
+def paused_queues_with_jobs(queues: Iterable[QueueStats]) -> list[QueueStats]:
+    """Return the paused queues that have ready or delayed jobs."""
     return [queue for queue in queues if queue.paused and (queue.ready or queue.delayed)]
 
 
-def unheard(subscribed: Iterable[str], workers: Sequence[WorkerStats]) -> list[str]:
-    """Return those of the queues of subscribed handlers that nobody serves."""
+def unserved_subscription_queues(subscribed: Iterable[str], workers: Sequence[WorkerStats]) -> list[str]:
+    """Return the queues in `subscribed` that no running worker serves."""
     return [name for name in sorted(set(subscribed)) if not serving(name, workers)]
 
 
 def tables() -> list[TableStats]:
-    """Return how the tables are that every job goes through; asks once."""
+    """Return statistics for the busiest job tables, using one query."""
     return stats.tables(HOT_TABLES)
 
 
-def lags(table: TableStats) -> bool:
-    """Return whether autovacuum has left so many dead rows that claims become slower."""
+def has_many_dead_rows(table: TableStats) -> bool:
+    """Return True if the table has enough dead rows to slow down claims."""
     return table.dead > max(MANY_DEAD, table.live)
 
 
-def held(seconds: float = HELD_LONG) -> list[Held]:
-    """Return the transactions of this database that have been open for longer, the longest first; asks once."""
+def long_transactions(seconds: float = LONG_TRANSACTION_SECONDS) -> list[OpenTransaction]:
+    """Return this database's transactions that have been open for more than `seconds`, oldest first."""
     return [
-        Held(
+        OpenTransaction(
             prepared=row.kind != "session",
             name=row.name,
             about=row.text or "",
@@ -94,12 +96,12 @@ def held(seconds: float = HELD_LONG) -> list[Held]:
     ]
 
 
-def unknown_tasks(looked_at: int = LOOKED_AT) -> list[str]:
-    """Return the paths among the oldest that wait which this code cannot import; asks once."""
+def unknown_tasks(sample_rows: int = TASK_SAMPLE_ROWS) -> list[str]:
+    """Return the task paths of the oldest waiting jobs that this process cannot import."""
     unknown = []
-    for row in sql.TASKS.rows(rows=looked_at)[:MOST_PATHS]:
+    for row in sql.TASKS.rows(rows=sample_rows)[:MAX_TASK_PATHS]:
         try:
             load_path(row.task, kind_of(row.topic))
-        except (Exception, SystemExit):  # whatever a module raises when it is imported
+        except (Exception, SystemExit):  # Importing a user's module can raise anything.
             unknown.append(row.task)
     return unknown

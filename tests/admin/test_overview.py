@@ -19,7 +19,7 @@ from django.utils.safestring import mark_safe
 from django_pgbus.admin.common import formatting, sections
 from django_pgbus.admin.overview import page as overview_page
 from django_pgbus.diagnostics import problems
-from django_pgbus.diagnostics.problems import Held
+from django_pgbus.diagnostics.problems import OpenTransaction
 from django_pgbus.models import QueueState, StreamLog
 from django_pgbus.postgres.stats import TableStats
 from tests.admin import rows
@@ -157,7 +157,7 @@ def test_the_queues_say_who_works_on_them(admin_client: Client) -> None:
 def test_of_many_queues_those_are_shown_that_need_somebody(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.overview.tables.MOST", 3)
+    monkeypatch.setattr("django_pgbus.admin.overview.tables.MAX_ROWS", 3)
     rows.a_worker(queues="a*, b*: 5")
     rows.a_message(queue="a1")
     rows.a_message(queue="a2", ready_at=rows.now() - timedelta(minutes=3))
@@ -258,7 +258,7 @@ def test_the_list_of_pages_stands_below(admin_client: Client) -> None:
 
 def test_nothing_wrong_is_said_too(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(problems, "tables", list)  # other tests leave dead rows
-    monkeypatch.setattr(problems, "held", list)  # and other processes have transactions
+    monkeypatch.setattr(problems, "long_transactions", list)  # and other processes have transactions
     StreamLog.objects.all().delete()
     rows.a_worker(queues="*, @*: 5")
     assert warned(admin_client) == {}
@@ -294,9 +294,11 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
     rows.a_message(queue="reports", task=rows.GONE)
     messages = TableStats(name="pgbus_messages", live=100, dead=120_000, size=1 << 20, vacuumed=900.0)
     levels = TableStats(name="pgbus_levels", live=1, dead=0, size=1 << 13, vacuumed=None)
-    session = Held(prepared=False, name="4711", about="shop-web, shop, idle", seconds=843.0, holds_snapshot=True)
+    session = OpenTransaction(
+        prepared=False, name="4711", about="shop-web, shop, idle", seconds=843.0, holds_snapshot=True
+    )
     monkeypatch.setattr(problems, "tables", lambda: [messages, levels])
-    monkeypatch.setattr(problems, "held", lambda: [session])
+    monkeypatch.setattr(problems, "long_transactions", lambda: [session])
     found = {plain(text): url for text, url in warned(admin_client).items()}
     assert found["1 worker is not receiving notifications and is polling only."] == listed("worker")
     (paused,) = [text for text in found if text.startswith("Queue reports has been paused since")]
@@ -331,16 +333,16 @@ def test_an_open_transaction_is_found_with_whose_it_is() -> None:
         other.sql("SET application_name = 'shop-web'")
         other.open()
         other.sql("SELECT 1")
-        (found,) = [one for one in problems.held(0.0) if "shop-web" in one.about]
+        (found,) = [one for one in problems.long_transactions(0.0) if "shop-web" in one.about]
         assert (found.prepared, found.name) == (False, str(other.pid))
-        assert problems.held() == []
+        assert problems.long_transactions() == []
         other.roll_back()
 
 
 def test_a_prepared_transaction_is_ended_under_its_own_name() -> None:
     from django_pgbus.admin.overview.tables import transaction
 
-    held = Held(prepared=True, name="it's", about="shop", seconds=700.0, holds_snapshot=True)
+    held = OpenTransaction(prepared=True, name="it's", about="shop", seconds=700.0, holds_snapshot=True)
     assert transaction(held)["end"] == "ROLLBACK PREPARED 'it''s'"
 
 
@@ -478,9 +480,11 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
 
 
 def test_names_marked_as_safe_are_still_text(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    held = Held(prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True)
+    held = OpenTransaction(
+        prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True
+    )
     bloated = TableStats(name=mark_safe(EVIL), live=0, dead=20_000, size=1 << 20, vacuumed=None)
-    monkeypatch.setattr(problems, "held", lambda: [held])
+    monkeypatch.setattr(problems, "long_transactions", lambda: [held])
     monkeypatch.setattr(problems, "tables", lambda: [bloated])
     monkeypatch.setattr(problems, "unknown_tasks", lambda: [mark_safe(EVIL)])
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())

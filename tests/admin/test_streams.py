@@ -462,7 +462,7 @@ def test_an_entry_of_another_stream_is_not_shown(admin_client: Client) -> None:
 
 
 def test_many_partitions_are_shown_by_their_ends(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.admin.streams.pages.MOST_PARTITIONS_SHOWN", 2)
+    monkeypatch.setattr("django_pgbus.admin.streams.pages.MAX_PARTITIONS_SHOWN", 2)
     stream = a_stream(entries=45, partition_size=10)
     found = shown(admin_client, stream)["partitions"]
     assert found["rows"][0]["lower"] == "1"

@@ -1,4 +1,4 @@
-"""How a batch stands, what becomes of its callbacks and of members that failed, in words."""
+"""Labels that describe the status of a batch, its members and its callbacks."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from django_pgbus.batches.stats import BatchStats, Member, Places
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Kind, Situation, Standing, Text
 
-MOST_CALLBACKS: Final = 20  # of what a hand in psql may have written
-FAR: Final = 10**9  # seconds
+MAX_CALLBACKS: Final = 20  # limits the table if the row was edited manually
+MAX_DELAY_SECONDS: Final = 10**9
 
 
 def standing(batch: Any) -> Standing:
-    """Return how a batch stands: finished, or how many members are outstanding."""
+    """Return the status of a batch: finished, about to finish, or the number of outstanding members."""
     total, failed, outstanding = batch.stats.total, batch.stats.failed, batch.stats.outstanding
     if batch.finished_at:
         numbers = {"failed": formatting.count(failed), "total": formatting.count(total)}
@@ -42,7 +42,7 @@ def standing(batch: Any) -> Standing:
 
 
 def member_standing(member: Member, situation: Situation) -> Standing:
-    """Return how a member that has not ended stands."""
+    """Return the status of an unfinished member job."""
     row: Any = member
     match member.place:
         case "delayed":
@@ -52,8 +52,12 @@ def member_standing(member: Member, situation: Situation) -> Standing:
     return job_status.in_line(row, situation)
 
 
-def missing(found: BatchStats, places: Places) -> str:
-    """Return how many members failed and are not among the dead letters, in words; nothing where nobody knows."""
+def missing_members_notice(found: BatchStats, places: Places) -> str:
+    """
+    Return a notice if some failed members are no longer dead letters.
+
+    Return "" if there are none or a count was capped.
+    """
     number = found.failed.number - places.dead.number
     if number <= 0 or found.failed.more or places.dead.more:
         return ""
@@ -68,28 +72,30 @@ def missing(found: BatchStats, places: Places) -> str:
 
 
 def callbacks(batch: Any) -> Iterator[dict[str, Any]]:
-    """Yield what is enqueued when a batch ends, and whether it was."""
+    """Yield a table row for each of the batch's callbacks."""
     try:
         stored = json.loads(batch.callbacks)
-    except (ValueError, RecursionError):  # damaged by hand
+    except (ValueError, RecursionError):  # The column was edited manually and is not valid JSON.
         stored = {}
     known = stored.items() if isinstance(stored, dict) else ()
-    for event, callback in list(known)[:MOST_CALLBACKS]:
+    for event, callback in list(known)[:MAX_CALLBACKS]:
         one = callback if isinstance(callback, dict) else {}
         later = one.get("due_in")
-        when, comes = _when(str(event), batch)
+        when, may_be_enqueued = _when(str(event), batch)
         yield {
             "event": formatting.shortened(str(event), MOST_OF_A_DESCRIPTION),
             "task": str(one.get("task", "")),
             "path": shown_path(str(one.get("task", ""))),
             "queue": formatting.showable(str(one.get("queue", ""))),
             "when": when,
-            "later": formatting.age(later) if comes and isinstance(later, (int, float)) and 0 < later < FAR else "",
+            "later": formatting.age(later)
+            if may_be_enqueued and isinstance(later, (int, float)) and 0 < later < MAX_DELAY_SECONDS
+            else "",
         }
 
 
 def _when(event: str, batch: Any) -> tuple[str, bool]:
-    """Return when a callback is enqueued, or why it is not, and whether it may be."""
+    """Return a label for when the callback is enqueued (or why it is not), and False if it will never be enqueued."""
     match event, batch.finished_at is not None, bool(batch.stats.failed):
         case ("on_finish", True, _) | ("on_success", True, False) | ("on_failure", True, True):
             return gettext("enqueued when the batch finished"), True
@@ -107,7 +113,7 @@ def _when(event: str, batch: Any) -> tuple[str, bool]:
 
 
 def pretty(text: str) -> str:
-    """Return a JSON document, indented; one that cannot be read as it stands."""
+    """Return the JSON indented, or unchanged if it cannot be parsed."""
     with contextlib.suppress(ValueError, RecursionError):
         text = json.dumps(json.loads(text), indent=2, ensure_ascii=False)
     return formatting.showable(text, MOST_CHARACTERS)

@@ -1,4 +1,4 @@
-"""Batches: how far each is, where its members are, and what is enqueued when it ends."""
+"""The admin pages that show each batch's progress, member jobs and callbacks."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ from django_pgbus.tasks.results import parsed_id
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "parked": BlockedExecution}
 
 
-class StateFilter(ChoiceFilter):
-    """Finished or not; an index knows either."""
+class BatchStateFilter(ChoiceFilter):
+    """Filter batches by whether they are finished. Both choices use an index."""
 
     title = _("state")
     parameter_name = "state"
@@ -45,64 +45,64 @@ class StateFilter(ChoiceFilter):
         return [("open", _("Not finished")), ("finished", _("Finished"))]
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the batches of the state."""
+        """Return the batches in the selected state."""
         if value not in {"open", "finished"}:
             return queryset.none()
         return queryset.filter(finished_at__isnull=value == "open")
 
 
 class BatchAdmin(PgbusAdmin):
-    """The batches, and one batch with its members."""
+    """The list of batches and the detail page of a batch."""
 
     heavy = ("description", "properties", "callbacks", "key")
     list_display = ("number", "described_shortly", "progress", "failures", "state", "opened", "ended")
     list_display_links = ("number",)
-    list_filter = (StateFilter,)
-    search_fields = ("id",)  # shows the field; get_search_results does the search
+    list_filter = (BatchStateFilter,)
+    search_fields = ("id",)  # Only enables the search box; get_search_results() does the search.
     search_help_text = _("An ID")
     sortable_by = ("number",)
 
     # --- the list -----------------------------------------------------------------------------------------
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        """Return the batches, with as much of their description as fits the list."""
+        """Annotate each batch with the start of its description, so that the list need not load all of it."""
         start = Left("description", MOST_OF_A_DESCRIPTION + 1)
         rows: QuerySet[Any] = super().get_queryset(request).annotate(start=start)
         return rows
 
     def get_ordering(self, request: HttpRequest) -> Any:
-        """Return the newest first; of those that are finished what ended last, as their index has them."""
-        return ("-finished_at",) if request.GET.get(str(StateFilter.parameter_name)) == "finished" else ("-id",)
+        """Order newest first. When filtering on finished batches, order by finish time to match their index."""
+        return ("-finished_at",) if request.GET.get(str(BatchStateFilter.parameter_name)) == "finished" else ("-id",)
 
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
     ) -> tuple[QuerySet[Any], bool]:
-        """Return the batch of an id."""
+        """Search by batch id."""
         if not (term := search_term.strip()):
             return queryset, False
         id = parsed_id(term)
         return queryset.none() if id is None else queryset.filter(pk=id), False
 
     def furnish(self, rows: Sequence[Any]) -> None:
-        """Attach to each row how far it is."""
+        """Attach the member counts and the status to each batch."""
         known = stats.standing([row.pk for row in rows])
         for row in rows:
-            row.stats = known.get(row.pk) or _folded(row)
+            row.stats = known.get(row.pk) or _stats_from_row(row)
             row.standing = batch_labels.standing(row)
 
     @admin.display(description=_("ID"), ordering="id")
     def number(self, obj: Any) -> str:
-        """Return the id as it stands in logs: without separators."""
+        """Return the id without thousands separators, as it appears in logs."""
         return str(obj.pk)
 
     @admin.display(description=_("description"))
     def described_shortly(self, obj: Any) -> str:
-        """Return as much of the description as fits."""
+        """Return the description, truncated for the list."""
         return formatting.shortened(obj.start, MOST_OF_A_DESCRIPTION) or self.get_empty_value_display()
 
     @admin.display(description=_("progress"))
     def progress(self, obj: Any) -> SafeString:
-        """Return a bar, and in words what it shows."""
+        """Return a progress bar with the percentage and counts as text."""
         done, total = obj.stats.done, obj.stats.total
         counted = {"done": formatting.count(done), "total": formatting.count(total)}
         return format_html(
@@ -118,36 +118,36 @@ class BatchAdmin(PgbusAdmin):
 
     @admin.display(description=_("failed"))
     def failures(self, obj: Any) -> SafeString | str:
-        """Return how many members failed; the colour only repeats that there are any."""
+        """Return the number of failed members, highlighted if it is not zero."""
         failed = formatting.count(obj.stats.failed)
         return format_html('<span class="pgbus-state pgbus-lost">{}</span>', failed) if obj.stats.failed else failed
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
-        """Return whether it is finished, or how many members are outstanding."""
+        """Return "finished" or the number of outstanding members."""
         return shown_standing(obj.standing)
 
     @admin.display(description=_("opened at"))
     def opened(self, obj: Any) -> str:
-        """Return when it was opened."""
+        """Return when the batch was created."""
         return formatting.moment(obj.created_at)
 
     @admin.display(description=_("finished at"))
     def ended(self, obj: Any) -> str:
-        """Return when its last member had ended; where the day is that on which it was opened, only the time."""
+        """Return when the batch finished, omitting the date if the batch was created on the same day."""
         opened, finished = formatting.moment(obj.created_at), formatting.moment(obj.finished_at)
         day, _space, time = finished.rpartition(" ")
         return (time if opened.startswith(f"{day} ") else finished) or self.get_empty_value_display()
 
     @admin.display(description=_("finished at"))
     def finished(self, obj: Any) -> str:
-        """Return when its last member had ended."""
+        """Return when the batch finished."""
         return formatting.moment(obj.finished_at) or self.get_empty_value_display()
 
     # --- one batch ----------------------------------------------------------------------------------------
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
-        """Return a batch with what it takes to explain it."""
+        """Return the batch with its counts, its status, and the current workers and paused queues attached."""
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
             self.furnish([obj])
@@ -155,13 +155,13 @@ class BatchAdmin(PgbusAdmin):
         return obj
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Return the facts of a page, those that a batch has; its description where the title does not hold all of it."""
+        """Include the key only if there is one, and the description only if it is too long for the subtitle."""
         described = ("described",) if obj is not None and len(obj.description) > MOST_OF_A_DESCRIPTION else ()
         key = ("key_chosen",) if obj is not None and obj.key else ()
         return [(_("Batch"), {"fields": (*described, "opened", "finished", "lasted", *key, "properties_text")})]
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add where its members are, and what is enqueued when it ends."""
+        """Add the batch's progress, members and callbacks to the template context."""
         batch: Any = context["original"]
         places = stats.places(batch.pk)
         locks = self.link(request, Semaphore, q=batch.key) if batch.key and not batch.finished_at else ""
@@ -176,7 +176,7 @@ class BatchAdmin(PgbusAdmin):
                 "callbacks": list(self._callbacks(request, batch)),
                 "outstanding": self._outstanding(request, batch),
                 "failed": self._failed(request, batch),
-                "missing": batch_labels.missing(batch.stats, places),
+                "missing": batch_labels.missing_members_notice(batch.stats, places),
                 "most": formatting.number(MOST_MEMBERS),
             },
         }
@@ -188,36 +188,36 @@ class BatchAdmin(PgbusAdmin):
 
     @admin.display(description=_("duration"))
     def lasted(self, obj: Any) -> str:
-        """Return how long it took from being opened to its end, or takes so far."""
+        """Return the time from the batch's creation until it finished, or until now."""
         if obj.finished_at:
             return formatting.between(obj.created_at, obj.finished_at)
         return gettext("%(age)s so far") % {"age": formatting.between(obj.created_at, obj.situation.pauses.now)}
 
     @admin.display(description=_("uniqueness key"))
     def key_chosen(self, obj: Any) -> SafeString:
-        """Return its key, and from when to when it is held."""
-        told = (
+        """Return the batch's uniqueness key and whether the batch still holds it."""
+        note = (
             gettext("released when the batch finished") if obj.finished_at else gettext("held until the batch finishes")
         )
         return format_html(
             '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>',
             formatting.showable(obj.key, MOST_CHARACTERS),
-            told,
+            note,
         )
 
     @admin.display(description=_("properties"))
     def properties_text(self, obj: Any) -> SafeString | str:
-        """Return what whoever opened it wanted its callbacks to know."""
+        """Return the properties that the batch's creator stored for its callbacks, as indented JSON."""
         text = batch_labels.pretty(obj.properties)
         return format_html("<pre>{}</pre>", text) if text != "{}" else self.get_empty_value_display()
 
-    # --- its members --------------------------------------------------------------------------------------
+    # --- members ------------------------------------------------------------------------------------------
 
     def _cards(self, request: HttpRequest, batch: Any, places: Places) -> Iterator[dict[str, Any]]:
-        of_batch = {"batch": batch.pk}
+        batch_filter = {"batch": batch.pk}
 
         def card(label: str, number: Count, model: type[Model] | None = None, **query: Any) -> dict[str, Any]:
-            url = self.link(request, model, **of_batch, **query) if model and number else ""
+            url = self.link(request, model, **batch_filter, **query) if model and number else ""
             return {"label": label, "number": formatting.count(number), "url": url}
 
         yield card(ngettext("member", "members", batch.stats.total.number), batch.stats.total)
@@ -227,12 +227,12 @@ class BatchAdmin(PgbusAdmin):
             yield card(ngettext("delayed", "delayed", places.delayed.number), places.delayed, Delayed)
             yield card(ngettext("parked", "parked", places.parked.number), places.parked, BlockedExecution)
         yield card(ngettext("succeeded", "succeeded", batch.stats.succeeded.number), batch.stats.succeeded, Archived)
-        url = self.link(request, DeadLetter, **of_batch) if places.dead else ""
+        url = self.link(request, DeadLetter, **batch_filter) if places.dead else ""
         failed = batch.stats.failed
         yield {**card(ngettext("failed", "failed", failed.number), failed), "url": url, "alarm": bool(failed)}
 
     def _callbacks(self, request: HttpRequest, batch: Any) -> Iterator[dict[str, Any]]:
-        """Yield what is enqueued when it ends; once it was, with the way to the jobs of that task."""
+        """Yield the callback rows. Once the batch has finished, each row links to the jobs of its task."""
         for callback in batch_labels.callbacks(batch):
             task = callback["task"]
             yield {**callback, "url": self.link(request, Message, q=task) if task and batch.finished_at else ""}
@@ -255,7 +255,7 @@ class BatchAdmin(PgbusAdmin):
 
     def _failed(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
         members = stats.dead(batch.pk, MOST_MEMBERS + 1)
-        # What it died of is for those who may see dead letters.
+        # Show the errors only to users who may view dead letters.
         errors = last_errors([member.id for member in members]) if self.link(request, DeadLetter) else {}
         rows = [
             {
@@ -272,6 +272,6 @@ class BatchAdmin(PgbusAdmin):
         return {"rows": rows, "more": len(members) > MOST_MEMBERS}
 
 
-def _folded(row: Any) -> BatchStats:
-    """Return how far a batch is by its own row: it has gone since."""
+def _stats_from_row(row: Any) -> BatchStats:
+    """Return the counts stored in the batch's own row. Used if the batch was deleted after that row was read."""
     return BatchStats(id=row.pk, total=Count(row.total), succeeded=Count(row.succeeded), failed=Count(row.failed))

@@ -1,4 +1,4 @@
-"""The events: what waits and why, what became of the rest, who claims, who subscribed, and what nobody handles."""
+"""The Events page: pending, dead and processed events, idempotency claims, subscriptions and unhandled topics."""
 
 from __future__ import annotations
 
@@ -35,26 +35,30 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.worker import stats as worker_stats
 
-MOST: Final = 15  # rows of each table; the lists of jobs hold all copies
-MOST_OF_A_SEARCH: Final = 300
+MAX_ROWS: Final = 15  # per table; the job lists show every row
+MAX_SEARCH_LENGTH: Final = 300
 VIEW_CLAIMS: Final = "pgbus.view_processedevent"
-SAID: Final = {"completed": _("already handled"), "cached": _("already handled (cached)"), "owned": _("being handled")}
+SKIP_REASON_LABELS: Final = {
+    "completed": _("already handled"),
+    "cached": _("already handled (cached)"),
+    "owned": _("being handled"),
+}
 
 
 class EventsAdmin(KeyDecidingAdmin):
-    """One page for the events; what is among the jobs is seen by whoever may see those lists."""
+    """The Events page. A section that lists jobs is shown only to users who may view the matching job lists."""
 
     key_decisions = (UNBIND,)
 
     @within_bounds
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Return the page of events, of what a text finds among them, or of one event."""
+        """Show all events, the results of a search, or a single event if the search term is an event id."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        search = parsed_text(request.GET, "q", MOST_OF_A_SEARCH)
+        search = parsed_text(request.GET, "q", MAX_SEARCH_LENGTH)
         now = job_status.situation()
         event = parsed_event(search)
-        found = self._all(request, search, now) if event is None else self._one(request, event, now)
+        found = self._list_context(request, search, now) if event is None else self._event_context(request, event, now)
         context = {
             "title": _("Events"),
             "search": formatting.showable(search),
@@ -64,8 +68,8 @@ class EventsAdmin(KeyDecidingAdmin):
         }
         return self.page(request, "events.html", {**context, **(extra_context or {})})
 
-    def _one(self, request: HttpRequest, event: UUID, now: Situation) -> dict[str, Any]:
-        """Return the copies of one event and the claims on it."""
+    def _event_context(self, request: HttpRequest, event: UUID, now: Situation) -> dict[str, Any]:
+        """Return the context for one event: its copies (one job per handler) and its idempotency claims."""
         copies = visible(self, request, stats.copies(event, stats.MOST_COPIES + 1))
         shown = copies[: stats.MOST_COPIES]
         more = len(copies) > len(shown)
@@ -80,19 +84,19 @@ class EventsAdmin(KeyDecidingAdmin):
             "claims": None if claims is None else {"rows": [self._claim(request, claim, now) for claim in claims]},
         }
 
-    def _all(self, request: HttpRequest, search: str, now: Situation) -> dict[str, Any]:
-        """Return all sections, each for those who may see it."""
+    def _list_context(self, request: HttpRequest, search: str, now: Situation) -> dict[str, Any]:
+        """Return the context for every section that the user may view."""
         pending = dead = processed = None
-        if self._sees(request, Message, Delayed):
+        if self._can_view(request, Message, Delayed):
             lists = [(_("Jobs"), Message), (_("Delayed jobs"), Delayed)]
-            pending = self._section(request, stats.pending(search, MOST + 1), now, lists)
-        if self._sees(request, DeadLetter):
-            dead = self._section(request, stats.dead(search, MOST + 1), now, [(_("Dead letters"), DeadLetter)])
-        if self._sees(request, Archived):
+            pending = self._section(request, stats.pending(search, MAX_ROWS + 1), now, lists)
+        if self._can_view(request, DeadLetter):
+            dead = self._section(request, stats.dead(search, MAX_ROWS + 1), now, [(_("Dead letters"), DeadLetter)])
+        if self._can_view(request, Archived):
             lists = [(_("Finished jobs"), Archived)]
-            processed = self._section(request, stats.processed(search, MOST + 1), now, lists)
+            processed = self._section(request, stats.processed(search, MAX_ROWS + 1), now, lists)
         unrouted = claim_stats.unrouted(search, claim_stats.MOST_TOPICS + 1)
-        # These numbers are of all events, whatever is searched for.
+        # The skip counts cannot be filtered, so hide them during a search.
         skipped = [] if search else [one for one in claim_stats.skipped() if one.number]
         return {
             "cards": [] if search else list(self._cards(request, stats.counts(), skipped)),
@@ -104,7 +108,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "unhandled": self._unhandled(unrouted),
             "skipped": [
                 {
-                    "reason": SAID.get(one.reason, one.reason),
+                    "reason": SKIP_REASON_LABELS.get(one.reason, one.reason),
                     "why": why_skipped(one.reason),
                     "number": formatting.count(one.number),
                     "last": formatting.clock(one.last_at),
@@ -115,15 +119,15 @@ class EventsAdmin(KeyDecidingAdmin):
 
     # --- copies -------------------------------------------------------------------------------------------
 
-    def _sees(self, request: HttpRequest, *models: type[Model]) -> bool:
+    def _can_view(self, request: HttpRequest, *models: type[Model]) -> bool:
         return all(self.link(request, model) for model in models)
 
     def _section(
         self, request: HttpRequest, copies: list[Copy], now: Situation, lists: Sequence[tuple[Any, type[Model]]]
     ) -> dict[str, Any]:
         return {
-            "rows": self._rows(request, copies[:MOST], now),
-            "most": formatting.number(MOST) if len(copies) > MOST else "",
+            "rows": self._rows(request, copies[:MAX_ROWS], now),
+            "most": formatting.number(MAX_ROWS) if len(copies) > MAX_ROWS else "",
             "lists": [{"label": label, "url": self.link(request, model, kind="events")} for label, model in lists],
         }
 
@@ -154,10 +158,10 @@ class EventsAdmin(KeyDecidingAdmin):
         if not self.has_all(request, VIEW_CLAIMS):
             return None
         counts = claim_stats.counts()
-        found = claim_stats.claims(search, MOST + 1)
+        found = claim_stats.claims(search, MAX_ROWS + 1)
         return {
-            "rows": [self._claim(request, claim, now) for claim in found[:MOST]],
-            "most": formatting.number(MOST) if len(found) > MOST else "",
+            "rows": [self._claim(request, claim, now) for claim in found[:MAX_ROWS]],
+            "most": formatting.number(MAX_ROWS) if len(found) > MAX_ROWS else "",
             "running": formatting.count(counts.running),
             "silent": formatting.count(counts.silent),
             "completed": formatting.count(counts.completed),
@@ -172,14 +176,14 @@ class EventsAdmin(KeyDecidingAdmin):
                 gettext("unresponsive since %(time)s") % {"time": formatting.clock(claim.leased_until)},
             )
         elif claim.leased_until is None or claim.leased_until < now.pauses.now:
-            # In the time of one lease after a restart of PostgreSQL nobody counts as silent.
+            # For one lease period after PostgreSQL restarts, an expired lease does not count as unresponsive.
             kind, state = (
                 "waiting",
                 gettext("lease not renewed since %(time)s") % {"time": formatting.clock(claim.leased_until)},
             )
         else:
-            beating = gettext("running, leased until %(time)s")
-            kind, state = "running", beating % {"time": formatting.clock(claim.leased_until)}
+            text = gettext("running, leased until %(time)s")
+            kind, state = "running", text % {"time": formatting.clock(claim.leased_until)}
         return {
             "path": shown_path(claim.handler),
             "event": str(claim.event_id),
@@ -187,7 +191,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "kind": kind,
             "state": state,
             "job": str(claim.message_id),
-            # Where it is not in the line any more its page leads on.
+            # If the job has moved to another table, this page redirects to it.
             "url": self.link(request, Message, "change", quote(claim.message_id)),
             "claimed": formatting.clock(claim.claimed_at),
         }
@@ -217,7 +221,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "unbind_url": self.decide_url(UNBIND, handler=one.handler, pattern=one.pattern) if may_unbind else "",
         }
 
-    # --- what nobody handles ------------------------------------------------------------------------------
+    # --- topics with no handler ---------------------------------------------------------------------------
 
     def _unhandled(self, found: list[claim_stats.Unrouted]) -> dict[str, Any]:
         shown = found[: claim_stats.MOST_TOPICS]
@@ -237,7 +241,7 @@ class EventsAdmin(KeyDecidingAdmin):
 
 
 def _serving(queue: str, now: Situation) -> dict[str, str]:
-    """Return whether somebody drains a queue, in words, and the kind that colours them."""
+    """Return the label and colour that show whether the queue is paused, served by a worker, or not served."""
     if queue in now.pauses.queues:
         return {"kind": "waiting", "state": gettext("paused")}
     workers = worker_stats.serving(queue, now.workers)

@@ -1,4 +1,4 @@
-"""The decision to remove the subscription of a handler to one pattern."""
+"""The admin action that unsubscribes a handler from one topic pattern."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from django_pgbus.events.models import Subscription
 
 
 class Unbind(KeyDecision):
-    """Removes one pattern of one handler."""
+    """Remove the subscription of one handler to one pattern."""
 
     name = "unbind"
     permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
@@ -28,7 +28,7 @@ class Unbind(KeyDecision):
     gone: ClassVar[Text] = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
 
     def find(self, query: QueryDict) -> Subscription | None:
-        """Return the subscription, None if it is gone."""
+        """Return the subscription, or None if it no longer exists."""
         handler, pattern = query.get("handler", ""), query.get("pattern", "")
         if "\x00" in handler + pattern:
             return None
@@ -36,11 +36,11 @@ class Unbind(KeyDecision):
         return rows.filter(handler=handler, pattern=pattern).first()
 
     def key(self, found: Any) -> str:
-        """Return nothing: handler and pattern stand in the question."""
+        """Return an empty string, because the confirmation's title already names the handler and pattern."""
         return ""
 
     def ask(self, found: Subscription) -> dict[str, Any]:
-        """Return what unbinding does, and what it does not."""
+        """Return the context of the confirmation page."""
         named = _named(found)
         return {
             "title": gettext("Unbind %(handler)s from %(pattern)s?") % named,
@@ -55,7 +55,7 @@ class Unbind(KeyDecision):
         }
 
     def carry_out(self, found: Subscription, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Remove it and log that, in one transaction."""
+        """Remove the subscription and write the admin log entry in one transaction."""
         named = _named(found)
         with transaction.atomic(using=database()):
             removed = subscriptions.unbind(found.handler, found.pattern, by=log.by)

@@ -1,4 +1,4 @@
-"""The insights: how much ran, how long it took and waited, what failed; by task and queue, over an hour, day or week."""
+"""The Insights page: throughput, run times, waits and failures by task and queue, over an hour, a day or a week."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Point, Runs, Window
 
-MOST_TASKS: Final = 50
-MOST_QUEUES: Final = 50
-MOST_OF_A_FILTER: Final = 500
+MAX_TASKS: Final = 50
+MAX_QUEUES: Final = 50
+MAX_FILTER_LENGTH: Final = 500
 MINUTE: Final = 60
-SPANS: Final[dict[Window, Text]] = {
+WINDOW_LABELS: Final[dict[Window, Text]] = {
     Window.HOUR: _("Last hour"),
     Window.DAY: _("Last 24 hours"),
     Window.WEEK: _("Last 7 days"),
 }
-STEPS: Final[dict[Window, Text]] = {
+RUN_CHART_TITLES: Final[dict[Window, Text]] = {
     Window.HOUR: _("Runs per minute"),
     Window.DAY: _("Runs per ten minutes"),
     Window.WEEK: _("Runs per hour"),
@@ -43,8 +43,8 @@ STEPS: Final[dict[Window, Text]] = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Asked:
-    """What the query string asks for."""
+class InsightFilters:
+    """The time window, sort order and filters from the query string."""
 
     window: Window
     order: str
@@ -52,58 +52,58 @@ class Asked:
     queue: str
 
     @classmethod
-    def of(cls, request: HttpRequest) -> Asked:
-        """Return what a request asks for; what it does not say, or says wrongly, is the default."""
+    def of(cls, request: HttpRequest) -> InsightFilters:
+        """Parse the request's query string. Missing or invalid values fall back to their defaults."""
         window, order = request.GET.get("window", ""), request.GET.get("order", "")
         return cls(
             window=Window(window) if window in set(Window) else Window.HOUR,
             order=order if order in stats.ORDERS else "run_seconds",
-            task=parsed_text(request.GET, "task", MOST_OF_A_FILTER),
-            queue=parsed_text(request.GET, "queue", MOST_OF_A_FILTER),
+            task=parsed_text(request.GET, "task", MAX_FILTER_LENGTH),
+            queue=parsed_text(request.GET, "queue", MAX_FILTER_LENGTH),
         )
 
     def url(self, **changes: Any) -> str:
-        """Return the query string that asks for the same but for the changes."""
-        asked = replace(self, **changes)
-        query = {"window": asked.window.value, "order": asked.order, "task": asked.task, "queue": asked.queue}
+        """Return a query string for these filters with `changes` applied."""
+        filters = replace(self, **changes)
+        query = {"window": filters.window.value, "order": filters.order, "task": filters.task, "queue": filters.queue}
         return f"?{urlencode({name: value for name, value in query.items() if value})}"
 
 
 class InsightsAdmin(PgbusAdmin):
-    """One page with the numbers of what ran."""
+    """The admin page with statistics about finished runs."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the one page."""
+        """Return the URL of the single page."""
         view = self.admin_site.admin_view(self.changelist_view)
         return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
     @within_bounds
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Return the numbers of a window, of everything or of one task or queue."""
+        """Show the statistics for the selected time window, optionally for one task or queue."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        asked = Asked.of(request)
-        overall = stats.overall(asked.window, asked.task, asked.queue)
-        tasks = stats.by_task(asked.window, MOST_TASKS + 1, asked.order, asked.task, asked.queue)
-        queues = stats.by_queue(asked.window, MOST_QUEUES + 1, asked.task, asked.queue)
-        points = stats.series(asked.window, asked.task, asked.queue)
+        filters = InsightFilters.of(request)
+        overall = stats.overall(filters.window, filters.task, filters.queue)
+        tasks = stats.by_task(filters.window, MAX_TASKS + 1, filters.order, filters.task, filters.queue)
+        queues = stats.by_queue(filters.window, MAX_QUEUES + 1, filters.task, filters.queue)
+        points = stats.series(filters.window, filters.task, filters.queue)
         context = {
             "title": _("Insights"),
             "windows": [
-                {"label": label, "url": asked.url(window=window), "chosen": window is asked.window}
-                for window, label in SPANS.items()
+                {"label": label, "url": filters.url(window=window), "chosen": window is filters.window}
+                for window, label in WINDOW_LABELS.items()
             ],
-            "window": asked.window.value,
-            "order": asked.order,
-            "task": formatting.showable(asked.task),
-            "queue": formatting.showable(asked.queue),
-            "all_url": asked.url(task="", queue=""),
-            "cards": list(_cards(overall, asked.window)),
-            "charts": _charts(points, asked.window) if overall.number else [],
+            "window": filters.window.value,
+            "order": filters.order,
+            "task": formatting.showable(filters.task),
+            "queue": formatting.showable(filters.queue),
+            "all_url": filters.url(task="", queue=""),
+            "cards": list(_cards(overall, filters.window)),
+            "charts": _charts(points, filters.window) if overall.number else [],
             "nothing": not overall.number,
-            "orders": {name: asked.url(order=name) for name in stats.ORDERS},
-            "tasks": _table(tasks, MOST_TASKS, asked, "task"),
-            "queues": _table(queues, MOST_QUEUES, asked, "queue"),
+            "orders": {name: filters.url(order=name) for name in stats.ORDERS},
+            "tasks": _table(tasks, MAX_TASKS, filters, "task"),
+            "queues": _table(queues, MAX_QUEUES, filters, "queue"),
         }
         return self.page(request, "insights.html", {**context, **(extra_context or {})})
 
@@ -126,37 +126,37 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
     }
     quantiles = gettext("p50 %(half)s, p99 %(most)s")
     for label, of in ((_("run time, p95"), runs.run_percentile), (_("wait, p95"), runs.wait_percentile)):
-        told = {"half": _seconds(of(0.5)), "most": _seconds(of(0.99))}
-        yield {"label": label, "number": _seconds(of(0.95)), "note": quantiles % told if runs.number else ""}
-    no_ends = (
+        params = {"half": _seconds(of(0.5)), "most": _seconds(of(0.99))}
+        yield {"label": label, "number": _seconds(of(0.95)), "note": quantiles % params if runs.number else ""}
+    other_outcomes = (
         (ngettext("snoozed", "snoozed", runs.snoozed), runs.snoozed),
         (ngettext("superseded", "superseded", runs.superseded), runs.superseded),
         (ngettext("handed back", "handed back", runs.handed_back), runs.handed_back),
     )
-    for ended, number in no_ends:
+    for ended, number in other_outcomes:
         if number:
             yield {"label": ended, "number": formatting.number(number)}
 
 
-def _table(found: Sequence[Runs], most: int, asked: Asked, by: str) -> dict[str, Any]:
-    shown = found[:most]
+def _table(found: Sequence[Runs], limit: int, filters: InsightFilters, by: str) -> dict[str, Any]:
+    shown = found[:limit]
     return {
-        "rows": [_row(runs, asked, by) for runs in shown],
+        "rows": [_row(runs, filters, by) for runs in shown],
         "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
     }
 
 
-def _row(runs: Runs, asked: Asked, by: str) -> dict[str, Any]:
+def _row(runs: Runs, filters: InsightFilters, by: str) -> dict[str, Any]:
     name = runs.task if by == "task" else runs.queue
     failed = ngettext("%(number)s attempt", "%(number)s attempts", runs.failed + runs.dead)
     return {
         "name": formatting.showable(name) or gettext("others"),
         "path": shown_path(name) if by == "task" and name else "",
-        "url": asked.url(**{by: name}) if name else "",
-        "chosen": bool(name) and name == getattr(asked, by),
+        "url": filters.url(**{by: name}) if name else "",
+        "chosen": bool(name) and name == getattr(filters, by),
         "event": runs.event,
         "number": formatting.number(runs.number),
-        "per_minute": formatting.decimal(runs.number * MINUTE / asked.window.seconds),
+        "per_minute": formatting.decimal(runs.number * MINUTE / filters.window.seconds),
         "failed": formatting.percent(runs.failure_rate) if runs.number else formatting.NOTHING,
         "failures": failed % {"number": formatting.number(runs.failed + runs.dead)} if runs.failed or runs.dead else "",
         "time": formatting.age(runs.run_seconds),
@@ -187,7 +187,7 @@ def _charts(points: Sequence[Point], window: Window) -> list[dict[str, Any]]:
         return _tick(at, window)
 
     return [
-        {"id": "runs", "title": STEPS[window], **charts.stacked(times, ran, tick)},
+        {"id": "runs", "title": RUN_CHART_TITLES[window], **charts.stacked(times, ran, tick)},
         {"id": "run-time", "title": _("Run time, p95"), **charts.lines(times, took, tick)},
         {"id": "waits", "title": _("Wait, p95"), **charts.lines(times, waited, tick)},
     ]

@@ -1,4 +1,4 @@
-"""The numbers at the head of the overview; each leads to the page that has more of it."""
+"""The summary cards at the top of the overview. Each shows one number and links to a page with details."""
 
 from __future__ import annotations
 
@@ -25,31 +25,33 @@ Pages = Mapping[type[Model], str]
 Card = dict[str, Any]
 Cards = Iterator[Card]
 
-LATELY: Final = 5  # minutes
+RATE_WINDOW_MINUTES: Final = 5
 
 
 def cards(pages: Pages, found: Found) -> Cards:
-    """Return the cards of the pages that a person may see; one that could not be read has no number."""
+    """Yield the cards for the pages that the user may view. A card whose query failed has no number."""
     queues = found.get("queues")
     totals = None if queues is None else stats.totals(queues)
     if url := pages.get(Message):
-        yield _counted(f"{url}?state=ready", lambda n: ngettext("ready", "ready", n), totals.ready if totals else None)
+        yield _count_card(
+            f"{url}?state=ready", lambda n: ngettext("ready", "ready", n), totals.ready if totals else None
+        )
         yield {**_card(f"{url}?state=ready", gettext("oldest ready"), _oldest(totals)), "long": True}
-        yield _counted(
+        yield _count_card(
             f"{url}?state=running", lambda n: ngettext("running", "running", n), totals.running if totals else None
         )
     if url := pages.get(Delayed):
         delays = found.get("delays")
         retrying = None if delays is None else sum((of_queue.retrying for of_queue in delays.values()), Count(0))
-        yield _counted(url, lambda n: ngettext("delayed", "delayed", n), totals.delayed if totals else None)
-        yield _counted(f"{url}?reason=retry", lambda n: ngettext("retrying", "retrying", n), retrying)
+        yield _count_card(url, lambda n: ngettext("delayed", "delayed", n), totals.delayed if totals else None)
+        yield _count_card(f"{url}?reason=retry", lambda n: ngettext("retrying", "retrying", n), retrying)
     if url := pages.get(BlockedExecution):  # The card links to Locks, which shows what parked jobs wait for.
         yield _parked(pages.get(Semaphore, url), found.get("parked"))
     if url := pages.get(DeadLetter):
         died = found.get("died")
         note = gettext("%(number)s in the last hour") % {"number": formatting.count(died)} if died else ""
         dead = totals.dead if totals else None
-        card = _counted(url, lambda n: ngettext("dead letter", "dead letters", n), dead, note)
+        card = _count_card(url, lambda n: ngettext("dead letter", "dead letters", n), dead, note)
         yield {**card, "alarm": bool(dead)}
     if url := pages.get(Worker):
         yield _workers(url, found.get("situation"))
@@ -69,7 +71,7 @@ def _parked(url: str, kinds: Sequence[Parked] | None) -> Card:
     waits = [kind.oldest for kind in kinds if kind.oldest is not None]
     note = gettext("oldest: %(age)s") % {"age": formatting.age(max(waits))} if waits else ""
     number = sum((kind.number for kind in kinds), Count(0))
-    return _counted(url, lambda n: ngettext("parked", "parked", n), number, note)
+    return _count_card(url, lambda n: ngettext("parked", "parked", n), number, note)
 
 
 def _workers(url: str, situation: Situation | None) -> Card:
@@ -78,9 +80,12 @@ def _workers(url: str, situation: Situation | None) -> Card:
     working = [worker for worker in situation.workers if worker.takes_jobs]
     threads = sum(worker.capacity for worker in working)
     note = ngettext("%(busy)s of %(number)s thread busy", "%(busy)s of %(number)s threads busy", threads)
-    told = {"busy": formatting.number(sum(worker.running for worker in working)), "number": formatting.number(threads)}
-    number, note = Count(len(working)), note % told if working else ""
-    card = _counted(url, lambda n: ngettext("worker", "workers", n), number, note)
+    params = {
+        "busy": formatting.number(sum(worker.running for worker in working)),
+        "number": formatting.number(threads),
+    }
+    number, note = Count(len(working)), note % params if working else ""
+    card = _count_card(url, lambda n: ngettext("worker", "workers", n), number, note)
     return {**card, "alarm": not working}
 
 
@@ -89,19 +94,19 @@ def _runs(url: str, points: Sequence[Point] | None) -> Cards:
         yield _card(url, gettext("finished per minute"), None)
         yield _card(url, gettext("failures"), None)
         return
-    whole = points[:-1]  # the last minute goes on
-    finished = [point.succeeded + point.failed + point.dead for point in whole]
-    rate = sum(finished[-LATELY:]) / LATELY
+    complete_minutes = points[:-1]  # The current minute is incomplete.
+    finished = [point.succeeded + point.failed + point.dead for point in complete_minutes]
+    rate = sum(finished[-RATE_WINDOW_MINUTES:]) / RATE_WINDOW_MINUTES
     over = gettext("over the last five minutes")
     line = {"line": charts.sparkline(finished), "kind": "good"}
     yield {**_card(url, gettext("finished per minute"), formatting.decimal(rate), over), **line}
     failed = sum(point.failed + point.dead for point in points)
     number = failed + sum(point.succeeded for point in points)
-    told = {"failed": formatting.number(failed), "number": formatting.number(number)}
+    params = {"failed": formatting.number(failed), "number": formatting.number(number)}
     note = (
-        gettext("%(failed)s of %(number)s in the last hour") % told if number else gettext("no runs in the last hour")
+        gettext("%(failed)s of %(number)s in the last hour") % params if number else gettext("no runs in the last hour")
     )
-    line = {"line": charts.sparkline([point.failed + point.dead for point in whole]), "kind": "bad"}
+    line = {"line": charts.sparkline([point.failed + point.dead for point in complete_minutes]), "kind": "bad"}
     yield {
         **_card(url, gettext("failures"), formatting.percent(failed / number) if number else formatting.NOTHING, note),
         **line,
@@ -109,7 +114,7 @@ def _runs(url: str, points: Sequence[Point] | None) -> Cards:
 
 
 def hour(found: Found) -> list[dict[str, str]]:
-    """Return the numbers behind the lines, the last minute first."""
+    """Return the per-minute counts behind the sparklines, newest first."""
     return [
         {
             "at": formatting.clock(point.at),
@@ -121,8 +126,8 @@ def hour(found: Found) -> list[dict[str, str]]:
     ]
 
 
-def _counted(url: str, label: Callable[[int], str], number: Count | None, note: str = "") -> Card:
-    """Return the card of a count; `label` says what so many are called."""
+def _count_card(url: str, label: Callable[[int], str], number: Count | None, note: str = "") -> Card:
+    """Return a card for a count. `label` returns the singular or plural label for a number."""
     if number is None:
         return _card(url, label(0), None)
     return _card(url, label(number.number), formatting.count(number), note)

@@ -1,8 +1,8 @@
 """
-The page above all others, at the head of the list of our pages: how everything stands, and what needs a person.
+The overview on the admin's pgbus index page: current statistics and anything that needs attention.
 
-A person sees what the pages of that list would show, and nothing else is even asked for. What is asked for is read in parts
-(`reading.py`): one that cannot be read says so, and the others are shown.
+Data is queried only for the pages that the user may view. Each part is read separately, so if one query fails the page
+reports that and still shows the other parts.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.worker.models import Worker
 
-HOUR: Final = 3600.0
-MOST_STREAMS: Final = 20
+HOUR_SECONDS: Final = 3600.0
+MAX_STREAMS: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
-    """Something to read, and for whom: whoever may see the page of one of these models."""
+    """One query of the overview. It runs only if the user may view at least one of the models in `pages`."""
 
     label: Text
     ask: Callable[[], Any]
@@ -58,21 +58,21 @@ PARTS: Final[dict[str, Part]] = {
     ),
     "parked": Part(label=_("parked jobs"), ask=lambda: concurrency_stats.parked(), pages=(BlockedExecution,)),
     "delays": Part(label=_("retrying jobs"), ask=lambda: stats.delays(), pages=(Delayed,)),
-    "died": Part(label=_("dead letters in the last hour"), ask=lambda: stats.died(HOUR), pages=(DeadLetter,)),
+    "died": Part(label=_("dead letters in the last hour"), ask=lambda: stats.died(HOUR_SECONDS), pages=(DeadLetter,)),
     "subscriptions": Part(label=_("subscriptions"), ask=lambda: event_stats.subscriptions(), pages=(Subscription,)),
-    "streams": Part(label=_("streams"), ask=lambda: stream_stats.overview(MOST_STREAMS + 1), pages=(StreamLog,)),
+    "streams": Part(label=_("streams"), ask=lambda: stream_stats.overview(MAX_STREAMS + 1), pages=(StreamLog,)),
     "alarms": Part(label=_("stream alerts"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
     "schedules": Part(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
     "unknown": Part(label=_("tasks of waiting jobs"), ask=lambda: problems.unknown_tasks(), pages=(Message,)),
     "series": Part(label=_("runs in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)),
     "rates": Part(label=_("queue throughput"), ask=lambda: insights.rates(), pages=(RunCount,)),
     "tables": Part(label=_("tables"), ask=lambda: problems.tables(), pages=(Worker,)),
-    "held": Part(label=_("open transactions"), ask=lambda: problems.held(), pages=(Worker,)),
+    "held": Part(label=_("open transactions"), ask=lambda: problems.long_transactions(), pages=(Worker,)),
 }
 
 
 def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
-    """Return what the page shows for a list of apps, which holds only the pages that a person may see."""
+    """Return the overview's template context. `app_list` is the admin's list of the models that the user may view."""
     pages = {
         listed["model"]: listed["admin_url"]
         for app in app_list
@@ -94,7 +94,7 @@ def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
 
 
 def _unread(found: Found) -> list[str]:
-    """Return the names of the parts that could not be read."""
+    """Return the labels of the parts whose queries failed or timed out."""
     return [
         gettext("%(part)s (took too long)") % {"part": PARTS[name].label} if slow else str(PARTS[name].label)
         for name, slow in found.unread.items()

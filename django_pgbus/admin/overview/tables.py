@@ -1,4 +1,4 @@
-"""The tables of the overview: queues, workers, streams and the database; each only as long as helps to choose a page."""
+"""The overview's short summary tables for queues, workers, streams and the database."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.workers import WORDS
 from django_pgbus.diagnostics import problems
 from django_pgbus.diagnostics.job_status import Situation
-from django_pgbus.diagnostics.problems import Held
+from django_pgbus.diagnostics.problems import OpenTransaction
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import Message, QueueState
 from django_pgbus.queues.stats import Count, QueueStats
@@ -30,12 +30,12 @@ Pages = Mapping[type[Model], str]
 Table = dict[str, Any]
 
 MINUTE: Final = 60
-MOST: Final = 15  # rows of a table; the page behind it has all of them
+MAX_ROWS: Final = 15  # per table; the linked page lists every row
 WORST_FIRST: Final = (Health.SILENT, Health.DEAF, Health.DRAINING, Health.BEATING)
 
 
 def tables(pages: Pages, found: Found) -> dict[str, Table]:
-    """Return the tables of the pages that a person may see; one that could not be read says so."""
+    """Return the tables that the user may view. A table whose query failed is marked as `unread`."""
     situation = found.get("situation")
     shown: dict[str, Table] = {}
     if url := pages.get(QueueState):
@@ -53,8 +53,8 @@ def tables(pages: Pages, found: Found) -> dict[str, Table]:
 def _table(url: str, rows: tuple[list[Any], int] | None) -> Table:
     if rows is None:
         return {"url": url, "unread": True}
-    shown, all_of_them = rows
-    more = all_of_them > len(shown)
+    shown, total = rows
+    more = total > len(shown)
     return {"url": url, "rows": shown, "most": formatting.number(len(shown)) if more else ""}
 
 
@@ -64,17 +64,21 @@ def _table(url: str, rows: tuple[list[Any], int] | None) -> Table:
 def _queues(
     pages: Pages, queues: Sequence[QueueStats] | None, situation: Situation | None, rates: Mapping[str, float]
 ) -> tuple[list[dict[str, Any]], int] | None:
-    """Return those that need somebody, then those with the longest wait, by name; and how many there are."""
+    """
+    Return the queue rows, sorted by name, and the total number of queues.
+
+    If there are too many queues, keep the ones that are paused or unserved with jobs in them, then the longest waits.
+    """
     if queues is None or situation is None:
         return None
     serving = {queue.name: len(worker_stats.serving(queue.name, situation.workers)) for queue in queues}
 
-    def calm(queue: QueueStats) -> tuple[bool, float, int]:
-        waits = bool(queue.ready or queue.running or queue.delayed)
-        needs_somebody = waits and (queue.paused or not serving[queue.name])
-        return not needs_somebody, -(queue.oldest_ready or 0.0), -queue.ready.number
+    def sort_key(queue: QueueStats) -> tuple[bool, float, int]:
+        has_jobs = bool(queue.ready or queue.running or queue.delayed)
+        needs_attention = has_jobs and (queue.paused or not serving[queue.name])
+        return not needs_attention, -(queue.oldest_ready or 0.0), -queue.ready.number
 
-    chosen = sorted(sorted(queues, key=calm)[:MOST], key=lambda queue: queue.name)
+    chosen = sorted(sorted(queues, key=sort_key)[:MAX_ROWS], key=lambda queue: queue.name)
     return [_queue(pages, queue, serving[queue.name], rates.get(queue.name, 0.0)) for queue in chosen], len(queues)
 
 
@@ -96,11 +100,11 @@ def _queue(pages: Pages, queue: QueueStats, serving: int, rate: float) -> dict[s
 
 
 def _workers(situation: Situation | None) -> tuple[list[dict[str, Any]], int] | None:
-    """Return the workers, those that are not well first; and how many there are."""
+    """Return the worker rows, unhealthy workers first, and the total number of workers."""
     if situation is None:
         return None
     workers = sorted(situation.workers, key=lambda worker: WORST_FIRST.index(worker.health))
-    return [_worker(worker) for worker in workers[:MOST]], len(workers)
+    return [_worker(worker) for worker in workers[:MAX_ROWS]], len(workers)
 
 
 def _worker(worker: WorkerStats) -> dict[str, Any]:
@@ -127,7 +131,7 @@ def _streams(
     if streams is None or situation is None:
         return None
     worst = sorted(streams, key=lambda stream: -(stream.worst.lag_seconds or 0.0) if stream.worst else 0.0)
-    chosen = sorted(worst[:MOST], key=lambda stream: stream.name)
+    chosen = sorted(worst[:MAX_ROWS], key=lambda stream: stream.name)
     return [_stream(url, stream, situation) for stream in chosen], len(streams)
 
 
@@ -143,23 +147,23 @@ def _stream(url: str, stream: StreamState, situation: Situation) -> dict[str, An
         "age": formatting.age(worst.lag_seconds) if worst and worst.lag and worst.lag_seconds is not None else "",
         "of": formatting.showable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
         "dead": formatting.count(stream.dead) if stream.dead else "",
-        "attention": list(stream_labels.attention(stream, situation)),
+        "attention": list(stream_labels.stream_warnings(stream, situation)),
     }
 
 
 # --- the database -------------------------------------------------------------------------------------------
 
 
-def _database(health: Sequence[TableStats] | None, held: Sequence[Held] | None) -> Table:
+def _database(health: Sequence[TableStats] | None, held: Sequence[OpenTransaction] | None) -> Table:
     return {
         "unread": health is None and held is None,
         "tables": None if health is None else [_health(table) for table in health],
-        "held": None if held is None else [transaction(one) for one in held[:MOST]],
+        "held": None if held is None else [transaction(one) for one in held[:MAX_ROWS]],
     }
 
 
 def _health(table: TableStats) -> dict[str, Any]:
-    lags = problems.lags(table)
+    lags = problems.has_many_dead_rows(table)
     return {
         "name": formatting.showable(table.name),
         "kind": "waiting" if lags else "ready",
@@ -170,8 +174,8 @@ def _health(table: TableStats) -> dict[str, Any]:
     }
 
 
-def transaction(one: Held) -> dict[str, Any]:
-    """Return an open transaction in words, and the statement that ends it."""
+def transaction(one: OpenTransaction) -> dict[str, Any]:
+    """Return the template context for an open transaction, including the SQL statement that ends it."""
     name = formatting.showable(one.name)
     return {
         "who": (gettext("prepared transaction %(name)s") if one.prepared else gettext("process %(name)s"))

@@ -1,4 +1,4 @@
-"""What a person may decide about failed entries of a stream: those that were chosen, or all that are dead of a group."""
+"""Admin actions that redrive or discard failed stream entries: either a selection, or all dead letters of a group."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from django_pgbus.admin.common.params import parsed_moment
 from django_pgbus.admin.locks.actions import Log, Told
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
-    Group,
-    GroupDecision,
-    StreamDecision,
+    GroupAction,
+    SelectedGroup,
+    StreamAction,
     find_group,
     find_stream,
-    log_about,
+    log_stream_change,
 )
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
@@ -34,216 +34,224 @@ from django_pgbus.streams import retry_entries, stats
 from django_pgbus.streams.states import FailedEntry, StreamState
 from django_pgbus.tasks.results import parsed_id
 
-NAMED: Final = 10  # positions in one line of the log
-MOST_CHOSEN: Final = 1_000
+MAX_LOGGED_NAMES: Final = 10  # positions or groups named in one admin log entry
+MAX_SELECTED: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Chosen:
-    """Failed entries of one stream."""
+class SelectedEntries:
+    """The failed entries that the user selected in one stream."""
 
     stream: StreamState
     entries: tuple[FailedEntry, ...]
 
 
-class EntryDecision(StreamDecision):
-    """One thing that may be done to failed entries that were chosen one by one."""
+class EntryAction(StreamAction):
+    """Base class for actions on individually selected failed entries."""
 
     gone: ClassVar[Text] = _("Nothing was changed: no failed entries were selected, or they no longer exist.")
 
-    def find(self, query: QueryDict) -> Chosen | None:
-        """Return those of the chosen entries that it may be done to, None if there is none."""
-        ids = [id for id in map(parsed_id, query.getlist("entry")[:MOST_CHOSEN]) if id is not None]
+    def find(self, query: QueryDict) -> SelectedEntries | None:
+        """Return the selected entries that this action applies to, or None if there are none."""
+        ids = [id for id in map(parsed_id, query.getlist("entry")[:MAX_SELECTED]) if id is not None]
         stream = find_stream(query) if ids else None
         if stream is None:
             return None
-        entries = tuple(entry for entry in stats.failed(stream.id, ids) if self.may_be(entry))
-        return Chosen(stream=stream, entries=entries) if entries else None
+        entries = tuple(entry for entry in stats.failed(stream.id, ids) if self.applies_to(entry))
+        return SelectedEntries(stream=stream, entries=entries) if entries else None
 
-    def may_be(self, entry: FailedEntry) -> bool:
-        """Return whether it may be done to an entry."""
+    def applies_to(self, entry: FailedEntry) -> bool:
+        """Return True if this action can be applied to `entry`."""
         raise NotImplementedError
 
-    def asked(self, found: Chosen) -> dict[str, Any]:
-        """Return the entries as the confirmation lists them."""
+    def list_context(self, found: SelectedEntries) -> dict[str, Any]:
+        """Return the context that lists the entries on the confirmation page."""
         shown = found.entries[:LISTED]
         left = len(found.entries) - len(shown)
         return {
-            "rows": [_Listed(entry) for entry in shown],
+            "rows": [_ConfirmationRow(entry) for entry in shown],
             "not_listed": formatting.number(left) if left else "",
         }
 
-    def batches(self, found: Chosen, log: Log, text: str) -> int:
-        """Do it a thousand at a time, each with its line in the log, and return to how many."""
+    def apply_in_batches(self, found: SelectedEntries, log: Log, text: str) -> int:
+        """Apply the action in batches, with one admin log entry per batch. Return the number of entries changed."""
         return _in_batches([entry.id for entry in found.entries], lambda ids: self._transaction(found, ids, log, text))
 
-    def _transaction(self, found: Chosen, ids: Sequence[int], log: Log, text: str) -> int:
+    def _transaction(self, found: SelectedEntries, ids: Sequence[int], log: Log, text: str) -> int:
         with transaction.atomic(using=database()):
-            done = self.do(ids, log)
+            done = self.apply(ids, log)
             if done:
                 chosen = frozenset(ids)
-                log_about(log, found.stream, text % _listed([one for one in found.entries if one.id in chosen], done))
+                log_stream_change(
+                    log, found.stream, text % _log_params([one for one in found.entries if one.id in chosen], done)
+                )
             return done
 
-    def do(self, ids: Sequence[int], log: Log) -> int:
-        """Do it, and return to how many."""
+    def apply(self, ids: Sequence[int], log: Log) -> int:
+        """Apply the action to these entries and return the number changed."""
         raise NotImplementedError
 
 
-class Redrive(EntryDecision):
-    """Lets dead letters be tried again."""
+class RedriveEntries(EntryAction):
+    """Retry the selected dead letters."""
 
     name = "redrive"
     permissions = (VIEW, "pgbus.redrive_entry")
     label = _("Redrive")
 
-    def may_be(self, entry: FailedEntry) -> bool:
-        """Return whether it is a dead letter."""
+    def applies_to(self, entry: FailedEntry) -> bool:
+        """Return True if the entry is a dead letter."""
         return entry.status == "dead"
 
-    def do(self, ids: Sequence[int], log: Log) -> int:
-        """Redrive them."""
+    def apply(self, ids: Sequence[int], log: Log) -> int:
+        """Redrive the entries."""
         return retry_entries.redrive(ids, by=log.by)
 
-    def ask(self, found: Chosen) -> dict[str, Any]:
-        """Return the text that names how many."""
-        return {**_ask_redrive(Count(len(found.entries))), **self.asked(found)}
+    def ask(self, found: SelectedEntries) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
+        return {**_redrive_confirmation(Count(len(found.entries))), **self.list_context(found)}
 
-    def carry_out(self, found: Chosen, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Redrive them, and say how many."""
-        yield _redriven(self.batches(found, log, gettext("Redrove %(number)s of %(groups)s: %(positions)s.")))
+    def carry_out(self, found: SelectedEntries, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Redrive the entries and yield a message with their number."""
+        yield _redrive_message(
+            self.apply_in_batches(found, log, gettext("Redrove %(number)s of %(groups)s: %(positions)s."))
+        )
 
 
-class Discard(EntryDecision):
-    """Counts failed entries as done with."""
+class DiscardEntries(EntryAction):
+    """Discard the selected failed entries, so that their group treats them as handled."""
 
     name = "discard"
     permissions = (VIEW, "pgbus.discard_entry")
     label = _("Discard")
 
-    def may_be(self, entry: FailedEntry) -> bool:
-        """Return whether nobody is trying it just now."""
+    def applies_to(self, entry: FailedEntry) -> bool:
+        """Return True unless a worker is currently handling the entry."""
         return entry.status != "running"
 
-    def do(self, ids: Sequence[int], log: Log) -> int:
-        """Discard them."""
+    def apply(self, ids: Sequence[int], log: Log) -> int:
+        """Discard the entries."""
         return retry_entries.discard(ids, by=log.by)
 
-    def ask(self, found: Chosen) -> dict[str, Any]:
-        """Return the text that names how many."""
-        return {**_ask_discard(Count(len(found.entries))), **self.asked(found)}
+    def ask(self, found: SelectedEntries) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
+        return {**_discard_confirmation(Count(len(found.entries))), **self.list_context(found)}
 
-    def carry_out(self, found: Chosen, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Discard them, and say how many."""
-        yield _discarded(self.batches(found, log, gettext("Discarded %(number)s of %(groups)s: %(positions)s.")))
+    def carry_out(self, found: SelectedEntries, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Discard the entries and yield a message with their number."""
+        yield _discard_message(
+            self.apply_in_batches(found, log, gettext("Discarded %(number)s of %(groups)s: %(positions)s."))
+        )
 
 
-class DeadDecision(GroupDecision):
-    """One thing that may be done to all dead letters of a group that had died when the person looked."""
+class DeadLettersAction(GroupAction):
+    """Base class for actions on all dead letters that a group had when the confirmation page was shown."""
 
-    def find(self, query: QueryDict) -> Group | None:
-        """Return the group if it has dead letters."""
+    def find(self, query: QueryDict) -> SelectedGroup | None:
+        """Return the group, or None if it does not exist or has no dead letters."""
         found = find_group(query)
         return found if found and found.state.dead else None
 
     def confirmed(self, form: QueryDict) -> bool:
-        """Return whether a form says when the person looked."""
-        return super().confirmed(form) and _seen(form) is not None
+        """Also require the form to carry the time at which the confirmation page was shown."""
+        return super().confirmed(form) and _shown_at(form) is not None
 
-    def asked(self, found: Group) -> dict[str, Any]:
-        """Return when the person looked, and how many it is at most."""
+    def list_context(self, found: SelectedGroup) -> dict[str, Any]:
+        """Return the hidden timestamp for the form, and the limit per action if the group exceeds it."""
         return {
             "hidden": [("seen", found.stream.now.isoformat())],
             "most": formatting.number(LIMIT) if found.state.dead.more else "",
         }
 
-    def batches(self, found: Group, form: QueryDict, log: Log, text: Callable[[int], str]) -> int:
-        """Do it a thousand at a time, each with its line in the log, and return to how many."""
-        seen = _seen(form)
+    def apply_in_batches(self, found: SelectedGroup, form: QueryDict, log: Log, text: Callable[[int], str]) -> int:
+        """Apply the action in batches, with one admin log entry per batch. Return the number of entries changed."""
+        seen = _shown_at(form)
         assert seen is not None
 
         def transition(ids: Sequence[int]) -> int:
             with transaction.atomic(using=database()):
-                done = self.do(ids, log)
+                done = self.apply(ids, log)
                 if done:
-                    log_about(log, found.stream, text(done) % {**found.named, "number": formatting.number(done)})
+                    log_stream_change(
+                        log, found.stream, text(done) % {**found.names, "number": formatting.number(done)}
+                    )
                 return done
 
         return _in_batches(stats.dead_ids(found.state.id, seen), transition)
 
-    def do(self, ids: Sequence[int], log: Log) -> int:
-        """Do it, and return to how many."""
+    def apply(self, ids: Sequence[int], log: Log) -> int:
+        """Apply the action to these entries and return the number changed."""
         raise NotImplementedError
 
 
-class RedriveDead(DeadDecision):
-    """Lets all dead letters of a group be tried again."""
+class RedriveDead(DeadLettersAction):
+    """Retry all dead letters of a group."""
 
     name = "redrive_dead"
     permissions = (VIEW, "pgbus.redrive_entry")
     label = _("Redrive dead letters")
     gone = _("Nothing was changed: this group no longer has any dead letters.")
 
-    def do(self, ids: Sequence[int], log: Log) -> int:
-        """Redrive them."""
+    def apply(self, ids: Sequence[int], log: Log) -> int:
+        """Redrive the entries."""
         return retry_entries.redrive(ids, by=log.by)
 
-    def ask(self, found: Group) -> dict[str, Any]:
-        """Return the text that names how many."""
-        return {**_ask_redrive(found.state.dead, found.named["group"]), **self.asked(found)}
+    def ask(self, found: SelectedGroup) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
+        return {**_redrive_confirmation(found.state.dead, found.names["group"]), **self.list_context(found)}
 
-    def carry_out(self, found: Group, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Redrive them, and say how many."""
-        yield _redriven(self.batches(found, form, log, _redrove_of_group))
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Redrive the dead letters and yield a message with their number."""
+        yield _redrive_message(self.apply_in_batches(found, form, log, _redrive_log_format))
 
 
-class DiscardDead(DeadDecision):
-    """Discards all dead letters of a group."""
+class DiscardDead(DeadLettersAction):
+    """Discard all dead letters of a group."""
 
     name = "discard_dead"
     permissions = (VIEW, "pgbus.discard_entry")
     label = _("Discard dead letters")
     gone = _("Nothing was changed: this group no longer has any dead letters.")
 
-    def do(self, ids: Sequence[int], log: Log) -> int:
-        """Discard them."""
+    def apply(self, ids: Sequence[int], log: Log) -> int:
+        """Discard the entries."""
         return retry_entries.discard(ids, by=log.by)
 
-    def ask(self, found: Group) -> dict[str, Any]:
-        """Return the text that names how many."""
-        return {**_ask_discard(found.state.dead, found.named["group"]), **self.asked(found)}
+    def ask(self, found: SelectedGroup) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
+        return {**_discard_confirmation(found.state.dead, found.names["group"]), **self.list_context(found)}
 
-    def carry_out(self, found: Group, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Discard them, and say how many."""
-        yield _discarded(self.batches(found, form, log, _discarded_of_group))
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Discard the dead letters and yield a message with their number."""
+        yield _discard_message(self.apply_in_batches(found, form, log, _discard_log_format))
 
 
-REDRIVE: Final = Redrive()
-DISCARD: Final = Discard()
+REDRIVE: Final = RedriveEntries()
+DISCARD: Final = DiscardEntries()
 REDRIVE_DEAD: Final = RedriveDead()
 DISCARD_DEAD: Final = DiscardDead()
 
 
-def _seen(form: QueryDict) -> datetime | None:
-    """Return when the person looked, None for what is no moment."""
+def _shown_at(form: QueryDict) -> datetime | None:
+    """Return the time at which the confirmation page was shown, or None if the form has no timezone-aware timestamp."""
     seen = parsed_moment(form.get("seen", ""))
     return seen if seen is not None and seen.tzinfo is not None else None
 
 
-class _Listed:
-    """One line of a confirmation's list."""
+class _ConfirmationRow:
+    """A failed entry as listed on the confirmation page."""
 
-    found_task = True  # nothing is said about its handler
+    found_task = True  # keeps the template from marking the row as not importable
 
     def __init__(self, entry: FailedEntry) -> None:
         self.entry = entry
 
     def __str__(self) -> str:
-        told = {"position": formatting.number(self.entry.position), "group": formatting.showable(self.entry.group)}
-        return gettext("entry %(position)s of group %(group)s") % told
+        params = {"position": formatting.number(self.entry.position), "group": formatting.showable(self.entry.group)}
+        return gettext("entry %(position)s of group %(group)s") % params
 
 
-def _ask_redrive(count: Count, group: str = "") -> dict[str, Any]:
+def _redrive_confirmation(count: Count, group: str = "") -> dict[str, Any]:
     number = {"number": formatting.count(count), "group": group}
     title = ngettext("Redrive %(number)s dead letter?", "Redrive %(number)s dead letters?", count.number)
     if group:
@@ -264,7 +272,7 @@ def _ask_redrive(count: Count, group: str = "") -> dict[str, Any]:
     }
 
 
-def _ask_discard(count: Count, group: str = "") -> dict[str, Any]:
+def _discard_confirmation(count: Count, group: str = "") -> dict[str, Any]:
     number = {"number": formatting.count(count), "group": group}
     title = ngettext("Discard %(number)s failed entry?", "Discard %(number)s failed entries?", count.number)
     if group:
@@ -286,18 +294,18 @@ def _ask_discard(count: Count, group: str = "") -> dict[str, Any]:
     }
 
 
-def _redriven(number: int) -> Told:
+def _redrive_message(number: int) -> Told:
     text = ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", number)
     return text % {"number": formatting.number(number)}, messages.SUCCESS if number else messages.WARNING
 
 
-def _discarded(number: int) -> Told:
+def _discard_message(number: int) -> Told:
     text = ngettext("%(number)s failed entry was discarded.", "%(number)s failed entries were discarded.", number)
     return text % {"number": formatting.number(number)}, messages.SUCCESS if number else messages.WARNING
 
 
-def _redrove_of_group(number: int) -> str:
-    """Return the line of the log, its names and number still to be filled in."""
+def _redrive_log_format(number: int) -> str:
+    """Return the format string of the admin log entry for redriving a group's dead letters."""
     return ngettext(
         "Redrove %(number)s dead letter of group %(group)s.",
         "Redrove %(number)s dead letters of group %(group)s.",
@@ -305,8 +313,8 @@ def _redrove_of_group(number: int) -> str:
     )
 
 
-def _discarded_of_group(number: int) -> str:
-    """Return the same of a discard."""
+def _discard_log_format(number: int) -> str:
+    """Return the format string of the admin log entry for discarding a group's dead letters."""
     return ngettext(
         "Discarded %(number)s dead letter of group %(group)s.",
         "Discarded %(number)s dead letters of group %(group)s.",
@@ -314,14 +322,14 @@ def _discarded_of_group(number: int) -> str:
     )
 
 
-def _listed(entries: Sequence[FailedEntry], done: int) -> dict[str, str]:
-    """Return entries as a line of the log names them; beyond the first few only how many."""
-    positions = ", ".join(formatting.number(entry.position) for entry in entries[:NAMED])
-    named = sorted({formatting.showable(entry.group) for entry in entries})[:NAMED]
+def _log_params(entries: Sequence[FailedEntry], done: int) -> dict[str, str]:
+    """Return the placeholder values for an admin log entry. Only the first few positions and groups are named."""
+    positions = ", ".join(formatting.number(entry.position) for entry in entries[:MAX_LOGGED_NAMES])
+    named = sorted({formatting.showable(entry.group) for entry in entries})[:MAX_LOGGED_NAMES]
     return {
         "number": ngettext("%(number)s failed entry", "%(number)s failed entries", done)
         % {"number": formatting.number(done)},
-        "positions": positions + (" …" if len(entries) > NAMED else ""),
+        "positions": positions + (" …" if len(entries) > MAX_LOGGED_NAMES else ""),
         "groups": ngettext("group %(names)s", "groups %(names)s", len(named)) % {"names": ", ".join(named)},
     }
 

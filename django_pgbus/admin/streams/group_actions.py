@@ -1,8 +1,8 @@
 """
-What a person may decide about a stream and its consumer groups; about their failed entries: `entry_decisions.py`.
+Admin actions on streams and consumer groups. The actions on failed entries are in `entry_actions.py`.
 
-The stream's id and the group's name travel in the query string of the confirmation, to which that page posts back. Every
-line of the log is about the stream, whose history holds them all.
+The confirmation page receives the stream's id and the group's name in its query string, and posts back to the same URL.
+Every action is logged against the stream, so the stream's history page lists them all.
 """
 
 from __future__ import annotations
@@ -29,51 +29,51 @@ from django_pgbus.streams.states import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 VIEW: Final = "pgbus.view_streamlog"
-NAMED: Final = 10  # groups that are behind
+MAX_LISTED_GROUPS: Final = 10  # lagging groups named on the confirmation page
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Group:
-    """A group, and the stream it reads."""
+class SelectedGroup:
+    """The consumer group that an action applies to, and its stream."""
 
     stream: StreamState
     state: GroupState
 
     @property
-    def named(self) -> dict[str, str]:
-        """Return what both are called."""
+    def names(self) -> dict[str, str]:
+        """Return the stream and group names as placeholder values for messages."""
         return {"stream": formatting.showable(self.stream.name), "group": formatting.showable(self.state.name)}
 
 
-class StreamDecision(KeyDecision):
-    """One thing that may be decided about a stream or what belongs to it."""
+class StreamAction(KeyDecision):
+    """Base class for actions on a stream, its groups or its entries."""
 
     def key(self, found: Any) -> str:
-        """Return nothing: stream and group stand in the question."""
+        """Return an empty string, because the confirmation's title already names what the action applies to."""
         return ""
 
 
-class GroupDecision(StreamDecision):
-    """One thing that may be decided about a group."""
+class GroupAction(StreamAction):
+    """Base class for actions on a consumer group."""
 
     gone: ClassVar[Text] = _("Nothing was changed: this consumer group no longer exists.")
 
     def find(self, query: QueryDict) -> Any:
-        """Return the group, None if it is gone."""
+        """Return the group, or None if it no longer exists."""
         return find_group(query)
 
 
-class Pause(GroupDecision):
-    """Lets nobody claim for a group."""
+class PauseGroup(GroupAction):
+    """Stop workers from claiming entries for a group."""
 
     name = "pause"
     permissions = (VIEW, "pgbus.pause_group")
     label = _("Pause")
 
-    def ask(self, found: Group) -> dict[str, Any]:
-        """Return what pausing does, and what it keeps from being dropped."""
+    def ask(self, found: SelectedGroup) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
         return {
-            "title": gettext("Pause group %(group)s of stream %(stream)s?") % found.named,
+            "title": gettext("Pause group %(group)s of stream %(stream)s?") % found.names,
             "warning": _(
                 "Workers stop claiming entries for this group within a second, and finish the entries they have already "
                 "claimed. New entries wait until the group is resumed, and retention keeps them until then."
@@ -81,48 +81,48 @@ class Pause(GroupDecision):
             "button": _("Pause group"),
         }
 
-    def carry_out(self, found: Group, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Pause it and log that, in one transaction."""
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Pause the group and write the admin log entry in one transaction."""
         try:
             with transaction.atomic(using=database()):
                 if groups.pause(found.stream.name, found.state.name, by=log.by):
-                    log_about(log, found.stream, gettext("Group %(group)s was paused.") % found.named)
+                    log_stream_change(log, found.stream, gettext("Group %(group)s was paused.") % found.names)
         except StreamDoesNotExist:
             yield str(self.gone), messages.WARNING
             return
-        yield gettext("Group %(group)s is paused.") % found.named, messages.SUCCESS
+        yield gettext("Group %(group)s is paused.") % found.names, messages.SUCCESS
 
 
-class Resume(GroupDecision):
-    """Lets workers claim for a group again."""
+class ResumeGroup(GroupAction):
+    """Let workers claim entries for a paused group again."""
 
     name = "resume"
     permissions = (VIEW, "pgbus.pause_group")
     label = _("Resume")
 
-    def ask(self, found: Group) -> dict[str, Any]:
-        """Return what resuming does."""
+    def ask(self, found: SelectedGroup) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
         return {
-            "title": gettext("Resume group %(group)s of stream %(stream)s?") % found.named,
+            "title": gettext("Resume group %(group)s of stream %(stream)s?") % found.names,
             "warning": _("Workers continue immediately after the last entry that the group claimed."),
             "stands": gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
             "button": _("Resume group"),
         }
 
-    def carry_out(self, found: Group, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Resume it and log that, in one transaction."""
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Resume the group and write the admin log entry in one transaction."""
         try:
             with transaction.atomic(using=database()):
                 if groups.resume(found.stream.name, found.state.name, by=log.by):
-                    log_about(log, found.stream, gettext("Group %(group)s was resumed.") % found.named)
+                    log_stream_change(log, found.stream, gettext("Group %(group)s was resumed.") % found.names)
         except StreamDoesNotExist:
             yield str(self.gone), messages.WARNING
             return
-        yield gettext("Group %(group)s has been resumed.") % found.named, messages.SUCCESS
+        yield gettext("Group %(group)s has been resumed.") % found.names, messages.SUCCESS
 
 
-class Override(StreamDecision):
-    """Lets retention drop what groups have not handled, or keep it again."""
+class OverrideRetention(StreamAction):
+    """Toggle whether retention may drop expired entries that some group has not handled."""
 
     name = "override"
     permissions = (VIEW, "pgbus.override_retention")
@@ -130,11 +130,11 @@ class Override(StreamDecision):
     gone = _("Nothing was changed: this stream no longer exists.")
 
     def find(self, query: QueryDict) -> StreamState | None:
-        """Return the stream, None if it is gone."""
+        """Return the stream, or None if it no longer exists."""
         return find_stream(query)
 
     def ask(self, found: StreamState) -> dict[str, Any]:
-        """Return what is lost, and for whom, or that nothing is any more."""
+        """Return the context of the confirmation page. When enabling drops, list the groups that could lose entries."""
         named = {"stream": formatting.showable(found.name)}
         if found.drops_unhandled:
             return {
@@ -145,7 +145,7 @@ class Override(StreamDecision):
                 "button": _("Keep unhandled entries"),
                 "hidden": [("drops", "no")],
             }
-        late = [group for group in found.groups if group.lag]
+        lagging = [group for group in found.groups if group.lag]
         warning = gettext(
             "Retention will drop the expired entries of stream %(stream)s even if some groups have not handled them. "
             "A group that is behind will never receive those entries. This cannot be undone."
@@ -154,18 +154,18 @@ class Override(StreamDecision):
             "title": gettext("Drop expired entries in stream %(stream)s even if they are unhandled?") % named,
             "warning": warning % named,
             "stern": True,
-            "stands": _behind(late),
+            "stands": _lagging_groups_text(lagging),
             "button": _("Drop expired entries"),
             "destroys": True,
             "hidden": [("drops", "yes")],
         }
 
     def confirmed(self, form: QueryDict) -> bool:
-        """Return whether a form says which of the two."""
+        """Also require the form to state whether unhandled entries are dropped or kept."""
         return super().confirmed(form) and form.get("drops") in {"yes", "no"}
 
     def carry_out(self, found: StreamState, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Write it down and log that, in one transaction."""
+        """Save the setting and write the admin log entry in one transaction."""
         drops = form["drops"] == "yes"
         text = gettext("Retention now keeps unhandled entries.")
         if drops:
@@ -177,36 +177,38 @@ class Override(StreamDecision):
                 .update(drops_unhandled=drops)
             ):
                 retention_lock.keep_entries(found.id)
-                log_about(log, found, text)
+                log_stream_change(log, found, text)
         yield text, messages.SUCCESS
 
 
-PAUSE: Final = Pause()
-RESUME: Final = Resume()
-OVERRIDE: Final = Override()
+PAUSE: Final = PauseGroup()
+RESUME: Final = ResumeGroup()
+OVERRIDE: Final = OverrideRetention()
 
 
 def find_stream(query: QueryDict) -> StreamState | None:
-    """Return the stream that a query names, None if it is gone."""
+    """Return the stream named in the query string, or None if it does not exist."""
     id = parsed_id(query.get("stream", ""))
     return None if id is None else stats.stream(id)
 
 
-def find_group(query: QueryDict) -> Group | None:
-    """Return the group that a query names, None if it is gone."""
+def find_group(query: QueryDict) -> SelectedGroup | None:
+    """Return the group named in the query string, or None if it does not exist."""
     id, name = parsed_id(query.get("stream", "")), query.get("group", "")
     stream = None if id is None or "\x00" in name else stats.stream(id, name)
-    return Group(stream=stream, state=stream.groups[0]) if stream and stream.groups else None
+    return SelectedGroup(stream=stream, state=stream.groups[0]) if stream and stream.groups else None
 
 
-def log_about(log: Log, stream: StreamState, text: str) -> None:
-    """Write a line of the log about a stream."""
+def log_stream_change(log: Log, stream: StreamState, text: str) -> None:
+    """Add an entry to the stream's history in the admin log."""
     log(StreamLog(id=stream.id, name=stream.name), text)
 
 
-def _behind(late: Sequence[GroupState]) -> str:
-    if not late:
+def _lagging_groups_text(lagging: Sequence[GroupState]) -> str:
+    if not lagging:
         return gettext("No group is currently behind.")
-    text = ngettext("Currently behind: group %(names)s.", "Currently behind: groups %(names)s.", len(late))
-    told = [f"{formatting.showable(group.name)} ({stream_labels.lag(group)})" for group in late[:NAMED]]
-    return text % {"names": ", ".join(told) + (" …" if len(late) > NAMED else "")}
+    text = ngettext("Currently behind: group %(names)s.", "Currently behind: groups %(names)s.", len(lagging))
+    descriptions = [
+        f"{formatting.showable(group.name)} ({stream_labels.lag(group)})" for group in lagging[:MAX_LISTED_GROUPS]
+    ]
+    return text % {"names": ", ".join(descriptions) + (" …" if len(lagging) > MAX_LISTED_GROUPS else "")}

@@ -1,4 +1,4 @@
-"""Streams in words: how a group stands, and what keeps it from going on."""
+"""Translated labels for streams and consumer groups. `diagnostics/group_status.py` decides which status applies."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, Hel
 
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
-NAMED: Final = 3
-SOON: Final = 30.0  # seconds in which a transaction ends that nobody needs to hear of
+MAX_LISTED_GROUPS: Final = 3
+TRANSACTION_WARNING_SECONDS: Final = 30.0  # Shorter waits for an open transaction are normal and get no warning.
 
 REFUSALS: Final[dict[Refusal, Text]] = {
     Refusal.FENCE: _(
@@ -33,13 +33,13 @@ REFUSALS: Final[dict[Refusal, Text]] = {
 
 
 def standing(stream: StreamState, group: GroupState, situation: Situation) -> Standing:
-    """Return how a group stands."""
+    """Return the group's status label, colour and explanation."""
     if not group.begun:
         return Standing(
             kind=Kind.WAITING, state=_("not started"), reason=_("The group gets a cursor when its first worker starts.")
         )
     if group.refusal is not None:
-        return Standing(kind=Kind.LOST, state=_("halted"), reason=refusal(group))
+        return Standing(kind=Kind.LOST, state=_("halted"), reason=halt_reason(group))
     if group.paused_at is not None:
         since = gettext("Paused since %(time)s. New entries wait until the group is resumed.")
         return Standing(
@@ -65,79 +65,79 @@ def standing(stream: StreamState, group: GroupState, situation: Situation) -> St
     return Standing(kind=Kind.READY, state=_("caught up"), reason="")
 
 
-def attention(stream: StreamState, situation: Situation) -> Iterator[dict[str, str]]:
-    """Return what a person has to know of a stream: by group, in a sentence, and the kind that colours it."""
+def stream_warnings(stream: StreamState, situation: Situation) -> Iterator[dict[str, str]]:
+    """Yield the stream's warnings, each with its text and the `kind` that selects its colour."""
     if not stream.has_log:
         yield {"kind": "lost", "text": gettext("The stream's log table does not exist. Run `migrate` to create it.")}
     for group in stream.groups:
-        stands = standing(stream, group, situation)
-        told = {"group": formatting.showable(group.name), "state": stands.state}
-        if stands.kind is Kind.LOST or group.paused or not group.begun:
-            yield {"kind": stands.kind.value, "text": gettext("Group %(group)s: %(state)s.") % told}
+        status = standing(stream, group, situation)
+        params = {"group": formatting.showable(group.name), "state": status.state}
+        if status.kind is Kind.LOST or group.paused or not group.begun:
+            yield {"kind": status.kind.value, "text": gettext("Group %(group)s: %(state)s.") % params}
         elif any(isinstance(hold, HeldByHole) and not hold.proven for hold in group.holds) and (
-            group.lag_seconds is None or group.lag_seconds > SOON
+            group.lag_seconds is None or group.lag_seconds > TRANSACTION_WARNING_SECONDS
         ):
-            yield {"kind": "waiting", "text": gettext("Group %(group)s is waiting for a transaction.") % told}
+            yield {"kind": "waiting", "text": gettext("Group %(group)s is waiting for a transaction.") % params}
         if group.dead:
             text = ngettext(
                 "Group %(group)s: %(number)s dead letter.",
                 "Group %(group)s: %(number)s dead letters.",
                 group.dead.number,
             )
-            yield {"kind": "waiting", "text": text % {**told, "number": formatting.count(group.dead)}}
+            yield {"kind": "waiting", "text": text % {**params, "number": formatting.count(group.dead)}}
     if pinned := stream.pinned_by:
         text = ngettext(
             "Expired entries are being kept for group %(names)s.",
             "Expired entries are being kept for groups %(names)s.",
             len(pinned),
         )
-        names = ", ".join(formatting.showable(group.name) for group in pinned[:NAMED]) + (
-            " …" if len(pinned) > NAMED else ""
+        names = ", ".join(formatting.showable(group.name) for group in pinned[:MAX_LISTED_GROUPS]) + (
+            " …" if len(pinned) > MAX_LISTED_GROUPS else ""
         )
         yield {"kind": "waiting", "text": text % {"names": names}}
 
 
-def refusal(group: GroupState) -> str:
-    """Return why a group refuses, and what to do about it; `repair` says the command."""
+def halt_reason(group: GroupState) -> str:
+    """Return why the group is halted. The template appends the command from `repair()`."""
     why = REFUSALS[group.refusal] if group.refusal else ""
-    stop = gettext("Stop the group's workers and run:")  # xgettext does not look into f-strings
+    stop = gettext("Stop the group's workers and run:")  # xgettext does not extract messages from f-strings.
     return f"{why} {stop}"
 
 
-def repair(stream: str, group: str) -> str:
-    """Return the command that lets a cursor adopt the log."""
+def repair_command(stream: str, group: str) -> str:
+    """Return the command that repairs a cursor that does not match its stream."""
     return f"pgbus_doctor --repair-cursor {formatting.showable(stream)}/{formatting.showable(group)}"
 
 
 def holds(group: GroupState, situation: Situation) -> list[str]:
-    """Return what keeps a group from going on, the lowest first."""
+    """Return a sentence for each lease, entry or gap that blocks the group, lowest position first."""
     if group.refusal is not None or not group.begun:
         return []
     return [_held(hold, situation) for hold in group.holds]
 
 
 def lag(group: GroupState | None) -> str:
-    """Return by how many entries a group is behind."""
+    """Format the number of entries by which the group is behind."""
     if group is None:
         return ""
     return ngettext("%(number)s entry", "%(number)s entries", group.lag) % {"number": formatting.number(group.lag)}
 
 
 def size(number: int) -> str:
-    """Return a number of bytes in the unit that fits."""
+    """Format a number of bytes in the most suitable unit."""
     value, unit = float(number), 0
     while value >= KIB and unit < len(UNITS) - 1:
         value, unit = value / KIB, unit + 1
     return f"{formatting.number(round(value))}\u00a0{UNITS[unit]}"
 
 
-def about(number: int) -> str:
-    """Return an estimate, to three digits: it knows no more."""
+def estimate(number: int) -> str:
+    """Format an estimate as "about N", rounded to three significant digits."""
     return gettext("about %(number)s") % {"number": rounded(number)} if number else "0"
 
 
 def rounded(number: int) -> str:
-    """Return a number to three digits."""
+    """Format a number rounded to three significant digits."""
     return formatting.number(int(round(number, -max(0, len(str(number)) - 3))))
 
 
@@ -177,35 +177,35 @@ def _held(hold: Hold, situation: Situation) -> str:
 
 
 def _held_by_entry(hold: HeldByEntry) -> str:
-    told = {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
+    params = {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
     if hold.running:
-        return gettext("Entry %(position)s is being handled individually.") % told
+        return gettext("Entry %(position)s is being handled individually.") % params
     if not hold.attempts:
-        return gettext("Entry %(position)s is waiting for its turn.") % told
+        return gettext("Entry %(position)s is waiting for its turn.") % params
     text = gettext("Entry %(position)s failed and will be retried at %(time)s.")
     if hold.due:
         text = gettext("Entry %(position)s failed and has been due for a retry since %(time)s.")
-    return text % told
+    return text % params
 
 
 def _held_by_hole(hold: HeldByHole) -> str:
-    told = {"position": formatting.number(hold.position)}
+    params = {"position": formatting.number(hold.position)}
     writer = hold.writer
     if hold.proven or writer is None:
-        return gettext("Position %(position)s was rolled back. The next claim will skip it.") % told
+        return gettext("Position %(position)s was rolled back. The next claim will skip it.") % params
     if writer.gid:
         text = gettext(
             "Position %(position)s is not committed yet. The oldest transaction that could commit it is the prepared "
             "transaction %(name)s in database %(database)s%(age)s."
         )
-        told |= {"name": formatting.showable(writer.gid)}
+        params |= {"name": formatting.showable(writer.gid)}
     else:
         text = gettext(
             "Position %(position)s is not committed yet. The oldest transaction that could commit it belongs to "
             "process %(pid)s in database %(database)s%(who)s%(age)s."
         )
-        told |= {"pid": str(writer.pid), "who": ""}
+        params |= {"pid": str(writer.pid), "who": ""}
         if name := writer.application or writer.person:
-            told["who"] = gettext(" (%(name)s)") % {"name": formatting.showable(name)}
+            params["who"] = gettext(" (%(name)s)") % {"name": formatting.showable(name)}
     age = "" if writer.seconds is None else gettext(", open for %(age)s") % {"age": formatting.age(writer.seconds)}
-    return text % {**told, "database": formatting.showable(writer.database or ""), "age": age}
+    return text % {**params, "database": formatting.showable(writer.database or ""), "age": age}

@@ -1,7 +1,7 @@
 """
-The streams: how long each log is, how far its consumer groups are, what holds them up, what failed, and what is kept.
+The admin pages for streams: the list of streams, a page for each stream, and a page for each failed entry.
 
-One page lists them, one shows a stream with its groups, one a failed entry with what it carries.
+A stream's page shows its consumer groups, failed entries, leases, retention and partitions.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from django_pgbus.admin.streams import payloads
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME
 from django_pgbus.admin.streams.rewind import REWIND
-from django_pgbus.diagnostics import job_status as waiting
+from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Kind, Situation, Text
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
@@ -48,10 +48,10 @@ from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 from django_pgbus.tasks.results import parsed_id
 
-MOST_OF_A_SEARCH: Final = 100
-MOST_PARTITIONS_SHOWN: Final = 30
-MOST_OF_A_KEY: Final = 80
-STATUS: Final[dict[str, tuple[Kind, Text]]] = {
+MAX_SEARCH_LENGTH: Final = 100
+MAX_PARTITIONS_SHOWN: Final = 30
+MAX_KEY_LENGTH: Final = 80
+ENTRY_LABELS: Final[dict[str, tuple[Kind, Text]]] = {
     "dead": (Kind.LOST, _("dead letter")),
     "running": (Kind.RUNNING, _("running")),
     "ready": (Kind.WAITING, _("retrying")),
@@ -64,7 +64,7 @@ class StreamsAdmin(KeyDecidingAdmin):
     key_decisions = (PAUSE, RESUME, REWIND, OVERRIDE, REDRIVE, DISCARD, REDRIVE_DEAD, DISCARD_DEAD)
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the list, its decisions, and the pages of one stream."""
+        """Return the URLs of the list, the actions and the pages of a single stream."""
         wrap, name = self.admin_site.admin_view, self.opts.model_name
         return [
             *super().get_urls(),
@@ -74,7 +74,7 @@ class StreamsAdmin(KeyDecidingAdmin):
         ]
 
     def home(self, request: HttpRequest) -> str:
-        """Return the page of the stream that is decided about."""
+        """Return the URL to go back to after an action: the stream's page, or the list if no stream was given."""
         id = parsed_id(request.GET.get("stream", ""))
         return self.url("changelist") if id is None else self.url("change", id)
 
@@ -85,10 +85,10 @@ class StreamsAdmin(KeyDecidingAdmin):
         """Return the list of streams."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        search = parsed_text(request.GET, "q", MOST_OF_A_SEARCH)
+        search = parsed_text(request.GET, "q", MAX_SEARCH_LENGTH)
         found = stats.overview(stats.MOST_STREAMS + 1, search)
         shown = found[: stats.MOST_STREAMS]
-        situation = waiting.situation()
+        situation = job_status.situation()
         context = {
             "title": _("Streams"),
             "rows": [self._row(stream, situation) for stream in shown],
@@ -104,7 +104,7 @@ class StreamsAdmin(KeyDecidingAdmin):
             "name": formatting.showable(stream.name),
             "url": self.url("change", stream.id),
             "head": formatting.number(stream.head),
-            "entries": stream_labels.about(stream.entries),
+            "entries": stream_labels.estimate(stream.entries),
             "size": stream_labels.size(stream.bytes),
             "groups": f"{formatting.number(len(stream.groups))}{'+' if stream.more_groups else ''}",
             "lag": stream_labels.lag(worst) if worst and worst.lag else "",
@@ -112,7 +112,7 @@ class StreamsAdmin(KeyDecidingAdmin):
             "lag_of": formatting.showable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
             "dead": formatting.count(stream.dead) if stream.dead else "",
             "many_dead": stream.dead.number,
-            "warnings": list(stream_labels.attention(stream, situation)),
+            "warnings": list(stream_labels.stream_warnings(stream, situation)),
         }
 
     # --- one stream ---------------------------------------------------------------------------------------
@@ -121,22 +121,22 @@ class StreamsAdmin(KeyDecidingAdmin):
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Return the page of one stream; with `group` in the query string, what failed and is leased of that group alone."""
+        """Show one stream. A `group` in the query string limits the failed entries and leases to that group."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        stream = self._found(object_id)
+        stream = self._get_stream(object_id)
         if stream is None:
-            return self._missing(request, object_id)
+            return self._not_found_redirect(request, object_id)
         chosen = next((group for group in stream.groups if group.name == request.GET.get("group")), None)
         groups = stream.groups if chosen is None else (chosen,)
-        situation = waiting.situation()
+        situation = job_status.situation()
         parts = stats.partitions(stream)
         context = {
             "title": gettext("Stream %(name)s") % {"name": formatting.showable(stream.name)},
             "crumb": formatting.showable(stream.name),
             "object_url": self.url("change", stream.id),
             "history_url": self.url("history", stream.id),
-            "warnings": list(stream_labels.attention(stream, situation)),
+            "warnings": list(stream_labels.stream_warnings(stream, situation)),
             "cards": list(_cards(stream)),
             "groups": self._groups(request, stream, situation),
             "chosen": formatting.showable(chosen.name) if chosen else "",
@@ -147,11 +147,11 @@ class StreamsAdmin(KeyDecidingAdmin):
         }
         return self.page(request, "streams/stream.html", {**context, **(extra_context or {})})
 
-    def _found(self, object_id: str) -> StreamState | None:
+    def _get_stream(self, object_id: str) -> StreamState | None:
         id = parsed_id(unquote(object_id))
         return None if id is None else stats.stream(id)
 
-    def _missing(self, request: HttpRequest, object_id: str) -> HttpResponse:
+    def _not_found_redirect(self, request: HttpRequest, object_id: str) -> HttpResponse:
         missing: HttpResponse = self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined]
         return missing
 
@@ -166,11 +166,11 @@ class StreamsAdmin(KeyDecidingAdmin):
     def _group(
         self, request: HttpRequest, stream: StreamState, group: GroupState, situation: Situation
     ) -> dict[str, Any]:
-        of_group = f"{self.url('change', stream.id)}?{urlencode({'group': group.name})}"
+        group_url = f"{self.url('change', stream.id)}?{urlencode({'group': group.name})}"
         failed = group.ready + group.running
         return {
             "name": formatting.showable(group.name),
-            "url": of_group,
+            "url": group_url,
             "path": shown_path(group.handler),
             "badges": [
                 *([gettext("ordered by key")] if group.keyed else []),
@@ -178,7 +178,7 @@ class StreamsAdmin(KeyDecidingAdmin):
             ],
             "importable": consumer_of(stream.name, group.name, group.handler) is not None,
             "standing": stream_labels.standing(stream, group, situation),
-            "command": stream_labels.repair(stream.name, group.name) if group.refusal else "",
+            "command": stream_labels.repair_command(stream.name, group.name) if group.refusal else "",
             "holds": stream_labels.holds(group, situation),
             "committed": formatting.number(group.committed),
             "claimed": formatting.number(group.claimed) if group.claimed != group.committed else "",
@@ -188,35 +188,33 @@ class StreamsAdmin(KeyDecidingAdmin):
             "failed": formatting.count(failed) if failed else "",
             "dead": formatting.count(group.dead) if group.dead else "",
             "many": {"leases": group.leases.number, "failed": failed.number, "dead": group.dead.number},
-            "decisions": list(self._group_decisions(request, stream, group)),
+            "decisions": list(self._group_buttons(request, stream, group)),
         }
 
-    def _group_decisions(
-        self, request: HttpRequest, stream: StreamState, group: GroupState
-    ) -> Iterator[dict[str, Any]]:
+    def _group_buttons(self, request: HttpRequest, stream: StreamState, group: GroupState) -> Iterator[dict[str, Any]]:
         about = {"stream": stream.id, "group": group.name}
         switch = RESUME if group.paused else PAUSE
         offered: list[KeyDecision] = [switch, *([REWIND] if group.begun and group.claimed else [])]
         if group.dead:
             offered += [REDRIVE_DEAD, DISCARD_DEAD]
-        for decision in offered:
-            if self.may(request, decision):
-                yield {"label": decision.label, "url": self.decide_url(decision, **about)}
+        for action in offered:
+            if self.may(request, action):
+                yield {"label": action.label, "url": self.decide_url(action, **about)}
 
     def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
         names = {group.id: group.name for group in groups}
         found = stats.exceptions(names, stats.MOST_LISTED + 1)
         consumers = {group.id: consumer_of(stream.name, group.name, group.handler) for group in groups}
         sensitive = {id for id, consumer in consumers.items() if consumer and consumer.sensitive}
-        # The list reads no payloads, so it cannot tell which part of such a key is secret.
+        # Mask the whole key. The list does not load payloads, so it cannot work out which part is sensitive.
         shown = [
             replace(entry, key=MASK) if entry.key and entry.group in sensitive else entry
             for entry in found[: stats.MOST_LISTED]
         ]
         decisions = [
-            {"label": text, "url": self.url(decision.name), "destroys": decision is DISCARD}
-            for decision, text in ((REDRIVE, _("Redrive selected")), (DISCARD, _("Discard selected")))
-            if self.may(request, decision)
+            {"label": text, "url": self.url(action.name), "destroys": action is DISCARD}
+            for action, text in ((REDRIVE, _("Redrive selected")), (DISCARD, _("Discard selected")))
+            if self.may(request, action)
         ]
         return {
             "rows": [self._failed_row(stream, entry, names[entry.group]) for entry in shown],
@@ -237,7 +235,7 @@ class StreamsAdmin(KeyDecidingAdmin):
             "when": _when(entry),
             "attempts": formatting.number(entry.attempts),
             "error": last_line(entry.exception, entry.traceback),
-            "key": "" if entry.key is None else formatting.shortened(entry.key, MOST_OF_A_KEY),
+            "key": "" if entry.key is None else formatting.shortened(entry.key, MAX_KEY_LENGTH),
         }
 
     def _leases(self, stream: StreamState, groups: Sequence[GroupState], situation: Situation) -> dict[str, Any]:
@@ -263,7 +261,7 @@ class StreamsAdmin(KeyDecidingAdmin):
                 {
                     "group": formatting.showable(pin.group),
                     "committed": formatting.number(pin.committed),
-                    "entries": stream_labels.about(pin.entries) if pin.partitions else "",
+                    "entries": stream_labels.estimate(pin.entries) if pin.partitions else "",
                     "partitions": formatting.number(pin.partitions),
                 }
                 for pin in stats.pins(stream, parts)
@@ -278,13 +276,13 @@ class StreamsAdmin(KeyDecidingAdmin):
 
     @within_bounds
     def entry_view(self, request: HttpRequest, object_id: str, entry: int) -> HttpResponse:
-        """Return the page of a failed entry: what it carries, and what went wrong."""
+        """Show a failed entry with its payload and last error."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        stream = self._found(object_id)
+        stream = self._get_stream(object_id)
         found = next(iter(stats.failed(stream.id, [entry], 1)), None) if stream and parsed_id(entry) else None
         if stream is None or found is None:
-            return self._missing(request, object_id if stream is None else str(entry))
+            return self._not_found_redirect(request, object_id if stream is None else str(entry))
         position = formatting.number(found.position)
         context = {
             "title": gettext("Entry %(position)s of group %(group)s")
@@ -294,12 +292,12 @@ class StreamsAdmin(KeyDecidingAdmin):
             "object_url": self.url("change", stream.id),
             "decisions": [
                 {
-                    "label": decision.label,
-                    "url": self.decide_url(decision, stream=stream.id, entry=found.id),
-                    "destroys": decision is DISCARD,
+                    "label": action.label,
+                    "url": self.decide_url(action, stream=stream.id, entry=found.id),
+                    "destroys": action is DISCARD,
                 }
-                for decision in (REDRIVE, DISCARD)
-                if self.may(request, decision) and decision.may_be(found)
+                for action in (REDRIVE, DISCARD)
+                if self.may(request, action) and action.applies_to(found)
             ],
             **self._entry(stream, found),
         }
@@ -361,20 +359,20 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
 
 
 def _state(entry: Failed | FailedEntry) -> tuple[Kind, Text]:
-    """Return how an entry stands in a word or two, and the kind that colours them."""
+    """Return the entry's status category and label."""
     if entry.status == "ready" and not entry.attempts and not entry.failed_at:
         return Kind.WAITING, _("waiting") if entry.key is None else _("waiting for its key")
-    return STATUS.get(entry.status, (Kind.WAITING, entry.status))
+    return ENTRY_LABELS.get(entry.status, (Kind.WAITING, entry.status))
 
 
 def _when(entry: Failed | FailedEntry) -> str:
-    """Return when it died, or is tried again, or for how long its worker has it."""
+    """Return when the entry became a dead letter, when its lease expires, or when its retry is due."""
     match entry.status:
         case "dead":
             return gettext("died %(time)s") % {"time": formatting.clock(entry.failed_at)} if entry.failed_at else ""
         case "running":
             return gettext("leased until %(time)s") % {"time": formatting.clock(entry.until)} if entry.until else ""
-    if not entry.attempts and not entry.failed_at:  # it waits for another entry, not for a time
+    if not entry.attempts and not entry.failed_at:  # The entry is waiting for an earlier entry and has no due time.
         return ""
     return gettext("due %(time)s") % {"time": formatting.clock(entry.due_at)}
 
@@ -394,9 +392,9 @@ def _lease(lease: LeaseState, group: str, situation: Situation) -> dict[str, Any
 
 
 def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
-    shown = parts[:MOST_PARTITIONS_SHOWN]
-    if len(parts) > len(shown):  # the ends say more than the middle
-        half = MOST_PARTITIONS_SHOWN // 2
+    shown = parts[:MAX_PARTITIONS_SHOWN]
+    if len(parts) > len(shown):  # The oldest and newest partitions are the most useful to show.
+        half = MAX_PARTITIONS_SHOWN // 2
         shown = [*parts[:half], *parts[-half:]]
     return {
         "rows": [
@@ -404,7 +402,7 @@ def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[st
                 "name": part.name,
                 "lower": "" if part.lower is None else formatting.number(max(1, part.lower)),
                 "upper": "" if part.upper is None else formatting.number(part.upper - 1),
-                "entries": stream_labels.about(part.entries),
+                "entries": stream_labels.estimate(part.entries),
                 "size": stream_labels.size(part.bytes),
                 "newest": "" if part.newest_seconds is None else formatting.age(part.newest_seconds),
                 "is_current": part.lower is not None

@@ -1,8 +1,8 @@
 """
-What an entry carries, as a person may read it.
+Format the payload and traceback of a stream entry for display.
 
-Values of keys that its consumer declares as sensitive are masked, at whatever depth. Of a consumer that this process does
-not know nobody can say what is sensitive: every value is masked, and only the shape is shown.
+The values of keys that the consumer declares as sensitive are masked at any depth. If this process cannot import the
+consumer, its sensitive keys are unknown, so every value is masked and only the structure is shown.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ def payload(stored: str, consumer: Consumer | None) -> str:
         body = json.loads(stored)
         return pretty(shape(body) if consumer is None else masked(body, consumer.sensitive))
     except (ValueError, RecursionError):
-        # Nobody can say which part of it is sensitive.
+        # The payload cannot be parsed, so its sensitive parts cannot be identified.
         return MASK if consumer is None or consumer.sensitive else formatting.showable(stored, MOST_CHARACTERS)
 
 
 def traceback(text: str, stored: str | None, consumer: Consumer | None) -> str:
-    """Return a traceback without the sensitive values of the entry, which exceptions like to quote."""
-    if consumer is None or not consumer.sensitive or stored is None:  # it was scrubbed when it was recorded, too
+    """Return the traceback with the entry's sensitive values masked, since exception messages often quote them."""
+    if consumer is None or not consumer.sensitive or stored is None:  # The worker already masked it before storing it.
         return formatting.showable(text, MOST_CHARACTERS)
     try:
         return formatting.showable(without(text, secrets_in(json.loads(stored), consumer.sensitive)), MOST_CHARACTERS)

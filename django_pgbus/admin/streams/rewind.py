@@ -1,4 +1,4 @@
-"""The decision to let a group handle entries again: it asks where to, then names how many, and asks whether."""
+"""The admin action that rewinds a consumer group. The user picks a position, then confirms the number of entries."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from django_pgbus.admin.locks.actions import Log, Told
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
-    Group,
-    GroupDecision,
+    GroupAction,
+    SelectedGroup,
     find_group,
-    log_about,
+    log_stream_change,
 )
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
@@ -28,50 +28,50 @@ from django_pgbus.postgres import retrying
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.states import GroupState, StreamState
 
-MOST_DIGITS: Final = 18  # of a position
+MAX_POSITION_DIGITS: Final = 18
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rewinding:
-    """A group, and where to: None while nobody has said it, or not so that it can be."""
+class RewindRequest:
+    """A group and its target position. `position` is None until the user enters a valid one; `given` is the raw input."""
 
-    group: Group
+    group: SelectedGroup
     position: int | None
     given: str
     error: str
 
 
-class Rewind(GroupDecision):
-    """Lets a group handle entries again; asks where to first."""
+class Rewind(GroupAction):
+    """Move a group's cursor back, so that the group handles entries again."""
 
     name = "rewind"
     permissions = (VIEW, "pgbus.rewind_group")
     label = _("Rewind")
 
-    def find(self, query: QueryDict) -> Rewinding | None:
-        """Return the group and where to, as far as that was said; None if the group is gone or has not begun."""
+    def find(self, query: QueryDict) -> RewindRequest | None:
+        """Return the group and any position chosen so far, or None if the group does not exist or has not started."""
         group = find_group(query)
         if group is None or not group.state.begun:
             return None
         position, error = _position(query, group.state)
-        return Rewinding(group=group, position=position, given=query.get("position", "")[:20], error=error)
+        return RewindRequest(group=group, position=position, given=query.get("position", "")[:20], error=error)
 
-    def template(self, found: Rewinding) -> str:
-        """Return the page that asks where to, or the one that asks whether."""
+    def template(self, found: RewindRequest) -> str:
+        """Return the position form until a position is chosen, then the confirmation page."""
         return "streams/rewind.html" if found.position is None else "confirm.html"
 
     def confirmed(self, form: QueryDict) -> bool:
-        """Return whether a form comes from a confirmation that named a position."""
-        return super().confirmed(form) and _number(form.get("after", "")) is not None
+        """Also require the form to carry the position that the user confirmed."""
+        return super().confirmed(form) and _parse_int(form.get("after", "")) is not None
 
-    def ask(self, found: Rewinding) -> dict[str, Any]:
-        """Return how many entries are handled again, or what to choose from."""
+    def ask(self, found: RewindRequest) -> dict[str, Any]:
+        """Return the context of the position form or of the confirmation page."""
         group = found.group
         if found.position is None:
             return {
-                "title": gettext("Rewind group %(group)s of stream %(stream)s") % group.named,
+                "title": gettext("Rewind group %(group)s of stream %(stream)s") % group.names,
                 "stream": group.stream.id,
-                "group": group.named["group"],
+                "group": group.names["group"],
                 "given": formatting.showable(found.given),
                 "error": found.error,
                 "claimed": formatting.number(group.state.claimed),
@@ -80,9 +80,9 @@ class Rewind(GroupDecision):
                 "can_rewind": group.state.claimed > 0,
             }
         again = stats.handled_again(group.stream, group.state, found.position)
-        number = stream_labels.about(again.number) if again.more else formatting.number(again.number)
+        number = stream_labels.estimate(again.number) if again.more else formatting.number(again.number)
         entries = ngettext("%(number)s entry", "%(number)s entries", again.number) % {"number": number}
-        told = {**group.named, "entries": entries, "position": formatting.number(found.position)}
+        params = {**group.names, "entries": entries, "position": formatting.number(found.position)}
         warning = gettext(
             "Group %(group)s will handle every entry after position %(position)s again (%(entries)s). The handler's "
             "earlier effects are not undone, so they are repeated unless the handler is idempotent. Ranges that are "
@@ -90,29 +90,29 @@ class Rewind(GroupDecision):
             "deleted, because their entries will be delivered again."
         )
         return {
-            "title": gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % told,
-            "warning": warning % told,
+            "title": gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % params,
+            "warning": warning % params,
             "stern": True,
-            "stands": _not_kept(group.stream, found.position),
-            "button": gettext("Rewind, and handle %(entries)s again") % told,
+            "stands": _dropped_entries_notice(group.stream, found.position),
+            "button": gettext("Rewind, and handle %(entries)s again") % params,
             "destroys": True,
             "hidden": [("after", found.position)],
         }
 
-    def carry_out(self, found: Rewinding, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Rewind it and log that, in one transaction."""
-        group, position = found.group, _number(form.get("after", ""))
-        if position is None or position != found.position:  # somebody else has rewound it further meanwhile
+    def carry_out(self, found: RewindRequest, form: QueryDict, log: Log) -> Iterator[Told]:
+        """Rewind the group and write the admin log entry in one transaction."""
+        group, position = found.group, _parse_int(form.get("after", ""))
+        if position is None or position != found.position:  # Another user has rewound the group further.
             yield gettext("Nothing was changed: the group has not claimed that far."), messages.WARNING
             return
-        told = {**group.named, "position": formatting.number(position)}
+        params = {**group.names, "position": formatting.number(position)}
 
         def transition() -> int:
             with transaction.atomic(using=database()):
                 done = groups.rewind(group.stream.name, group.state.name, position, by=log.by)
                 if done:
-                    log_about(
-                        log, group.stream, gettext("Group %(group)s was rewound to position %(position)s.") % told
+                    log_stream_change(
+                        log, group.stream, gettext("Group %(group)s was rewound to position %(position)s.") % params
                     )
                 return done
 
@@ -123,7 +123,8 @@ class Rewind(GroupDecision):
             return
         if not done:
             yield (
-                gettext("Nothing was changed: group %(group)s has not claimed any entries after that position.") % told,
+                gettext("Nothing was changed: group %(group)s has not claimed any entries after that position.")
+                % params,
                 messages.WARNING,
             )
             return
@@ -132,19 +133,19 @@ class Rewind(GroupDecision):
             "Group %(group)s was rewound to position %(position)s: %(number)s positions will be handled again.",
             done,
         )
-        yield text % {**told, "number": formatting.number(done)}, messages.SUCCESS
+        yield text % {**params, "number": formatting.number(done)}, messages.SUCCESS
 
 
 REWIND: Final = Rewind()
 
 
 def _position(query: QueryDict, group: GroupState) -> tuple[int | None, str]:
-    """Return the position that was chosen, or None and what is wrong with it."""
+    """Return (position, error message). The position is None if the user chose none or an invalid one."""
     match query.get("to", ""):
         case "beginning":
             return (0, "") if group.claimed else (None, "")
         case "position":
-            position = _number(query.get("position", "").strip())
+            position = _parse_int(query.get("position", "").strip())
             if position is not None and position < group.claimed:
                 return position, ""
             error = gettext("Enter a whole number from 0 to %(most)s.")
@@ -152,12 +153,12 @@ def _position(query: QueryDict, group: GroupState) -> tuple[int | None, str]:
     return None, ""
 
 
-def _number(text: str) -> int | None:
-    return int(text) if text.isascii() and text.isdigit() and len(text) <= MOST_DIGITS else None
+def _parse_int(text: str) -> int | None:
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= MAX_POSITION_DIGITS else None
 
 
-def _not_kept(stream: StreamState, position: int) -> str:
-    """Return that what was dropped does not come again."""
+def _dropped_entries_notice(stream: StreamState, position: int) -> str:
+    """Return a notice if retention has dropped some entries after `position`, otherwise an empty string."""
     first = stream.head + 1 if stream.oldest is None else stream.oldest
     if position + 1 >= first or first == 1:
         return ""

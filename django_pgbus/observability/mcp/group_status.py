@@ -1,4 +1,4 @@
-"""How a consumer group stands, and what keeps it from going on."""
+"""Describe a consumer group's status in English for MCP clients. `diagnostics/group_status.py` decides the status."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ REFUSALS: Final[dict[Refusal, str]] = {
 
 
 def standing(group: GroupState, *, followed: bool) -> str:
-    """Return how a group stands, in a few words."""
+    """Return a short label for the group's status."""
     if not group.begun:
         return "not begun: a worker gives it a cursor when it starts"
     if group.refusal is not None:
@@ -38,7 +38,7 @@ def standing(group: GroupState, *, followed: bool) -> str:
 
 
 def holds(group: GroupState, situation: Situation) -> list[str]:
-    """Return what keeps a group from going on, the lowest first."""
+    """Return a sentence for each lease, entry or gap that blocks the group, lowest position first."""
     if group.refusal is not None:
         return [
             f"{REFUSALS[group.refusal]} Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
