@@ -37,7 +37,6 @@ MAX_OVERDUE_SECONDS: Final = 60.0  # A queue is stalled if a due job is still de
 MINUTE: Final = 60
 HOUR: Final = 3600
 DAY: Final = 86400
-NAMED: Final = 3
 MAX_REASONS: Final = 50
 
 
@@ -205,8 +204,6 @@ def _served_queue_reasons(queue: QueueStats, serving: Sequence[WorkerStats]) -> 
 def _subscription_reasons(
     subscribed: set[str], queues: Sequence[QueueStats], workers: Sequence[WorkerStats]
 ) -> Reasons:
-    if problems.no_queue_workers(workers):
-        return  # said already
     already_reported = {queue.name for queue in queues if queue.ready}
     if unserved := problems.unserved_subscription_queues(subscribed - already_reported, workers):
         yield _degraded(f"Handlers are subscribed, and no running worker serves their queue: {_listed(unserved)}.")
@@ -240,7 +237,8 @@ def _names(workers: Sequence[WorkerStats]) -> str:
 
 
 def _listed(names: Sequence[str]) -> str:
-    return ", ".join(names[:NAMED]) + (f" and {len(names) - NAMED:,} more" if len(names) > NAMED else "")
+    limit = problems.MAX_LISTED_NAMES
+    return ", ".join(names[:limit]) + (f" and {len(names) - limit:,} more" if len(names) > limit else "")
 
 
 def _stalled(text: str) -> Reason:

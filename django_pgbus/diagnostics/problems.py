@@ -21,6 +21,7 @@ from django_pgbus.worker.stats import Health, WorkerStats, serving
 
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
 LONG_TRANSACTION_SECONDS: Final = OLD
+MAX_LISTED_NAMES: Final = 3  # in one message; the rest are only counted
 TASK_SAMPLE_ROWS: Final = 500  # the oldest rows read from each of pgbus_messages and pgbus_delayed
 MAX_TASK_PATHS: Final = 50
 
@@ -57,7 +58,13 @@ def polling_only_workers(workers: Iterable[WorkerStats]) -> list[WorkerStats]:
 
 
 def unserved_queues(queues: Iterable[QueueStats], workers: Sequence[WorkerStats]) -> list[QueueStats]:
-    """Return the queues that have ready jobs, are not paused, and are not served by any running worker."""
+    """
+    Return the queues that have ready jobs, are not paused, and are not served by any running worker.
+
+    Return an empty list if `no_queue_workers()` is true, because that problem is reported once for all queues.
+    """
+    if no_queue_workers(workers):
+        return []
     return [queue for queue in queues if queue.ready and not queue.paused and not serving(queue.name, workers)]
 
 
@@ -67,7 +74,9 @@ def paused_queues_with_jobs(queues: Iterable[QueueStats]) -> list[QueueStats]:
 
 
 def unserved_subscription_queues(subscribed: Iterable[str], workers: Sequence[WorkerStats]) -> list[str]:
-    """Return the queues in `subscribed` that no running worker serves."""
+    """Return the queues in `subscribed` that no running worker serves, or none if `no_queue_workers()` is true."""
+    if no_queue_workers(workers):
+        return []
     return [name for name in sorted(set(subscribed)) if not serving(name, workers)]
 
 

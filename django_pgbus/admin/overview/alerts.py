@@ -11,7 +11,7 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.sections import Found
-from django_pgbus.diagnostics import problems as diagnostic_problems
+from django_pgbus.diagnostics import problems
 from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import DeadLetter, Message, QueueState
@@ -25,7 +25,6 @@ from django_pgbus.worker.stats import WorkerStats
 Pages = Mapping[type[Model], str]
 Alert = dict[str, str]
 
-NAMED: Final = 3
 MAX_WARNINGS_PER_KIND: Final = 4  # The tables and linked pages show the rest.
 DATABASE_ANCHOR: Final = "#pgbus-database"
 
@@ -71,7 +70,7 @@ def _limited(alerts: Iterable[Alert]) -> list[Alert]:
 
 def _no_worker_alerts(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Alert]:
     url = pages.get(Worker) or pages.get(QueueState)
-    if not url or not diagnostic_problems.no_queue_workers(workers):
+    if not url or not problems.no_queue_workers(workers):
         return
     if any(worker.takes_jobs for worker in workers):
         yield _error(url, gettext("No running worker serves any queue. Enqueued jobs will not run."))
@@ -86,9 +85,9 @@ def _no_worker_alerts(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[
 def _unserved_queue_alerts(
     pages: Pages, queues: Sequence[QueueStats], workers: Sequence[WorkerStats]
 ) -> Iterator[Alert]:
-    if QueueState not in pages or diagnostic_problems.no_queue_workers(workers):  # then that is said, for all of them
+    if QueueState not in pages:
         return
-    for queue in diagnostic_problems.unserved_queues(queues, workers):
+    for queue in problems.unserved_queues(queues, workers):
         text = gettext(
             "No running worker serves queue %(queue)s. Ready jobs: %(number)s; the oldest has waited %(age)s."
         ) % {
@@ -114,10 +113,10 @@ def _worker_alerts(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Ale
     url = pages.get(Worker)
     if not url:
         return
-    if silent := len(diagnostic_problems.unresponsive_workers(workers)):
+    if silent := len(problems.unresponsive_workers(workers)):
         text = ngettext("%(number)s worker is unresponsive.", "%(number)s workers are unresponsive.", silent)
         yield _error(url, text % {"number": formatting.number(silent)})
-    if deaf := len(diagnostic_problems.polling_only_workers(workers)):
+    if deaf := len(problems.polling_only_workers(workers)):
         text = ngettext(
             "%(number)s worker is not receiving notifications and is polling only.",
             "%(number)s workers are not receiving notifications and are polling only.",
@@ -127,9 +126,7 @@ def _worker_alerts(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Ale
 
 
 def _subscription_alerts(pages: Pages, subscriptions: Sequence[Any], workers: Sequence[WorkerStats]) -> Iterator[Alert]:
-    if diagnostic_problems.no_queue_workers(workers):
-        return
-    if unserved := diagnostic_problems.unserved_subscription_queues((one.queue for one in subscriptions), workers):
+    if unserved := problems.unserved_subscription_queues((one.queue for one in subscriptions), workers):
         text = ngettext(
             "Handlers are subscribed to a queue that no running worker serves: %(names)s.",
             "Handlers are subscribed to queues that no running worker serves: %(names)s.",
@@ -141,7 +138,7 @@ def _subscription_alerts(pages: Pages, subscriptions: Sequence[Any], workers: Se
 def _paused_queue_alerts(pages: Pages, queues: Sequence[QueueStats]) -> Iterator[Alert]:
     if not (url := pages.get(QueueState)):
         return
-    for queue in diagnostic_problems.paused_queues_with_jobs(queues):
+    for queue in problems.paused_queues_with_jobs(queues):
         number = queue.ready or queue.delayed
         text = ngettext(
             "Queue %(queue)s has been paused since %(time)s, and %(number)s job is waiting in it.",
@@ -162,11 +159,11 @@ def _unknown_task_alerts(pages: Pages, paths: Sequence[str]) -> Iterator[Alert]:
         yield _warning(url, text % {"task": formatting.shortened(path, 200)})
 
 
-def _schedule_alerts(pages: Pages, problems: Mapping[str, int]) -> Iterator[Alert]:
-    if failing := problems.get("failing"):
+def _schedule_alerts(pages: Pages, counts: Mapping[str, int]) -> Iterator[Alert]:
+    if failing := counts.get("failing"):
         text = ngettext("%(number)s schedule is failing.", "%(number)s schedules are failing.", failing)
         yield _error(f"{pages[Schedule]}?state=failing", text % {"number": formatting.number(failing)})
-    if late := problems.get("late"):
+    if late := counts.get("late"):
         text = ngettext("%(number)s schedule is late.", "%(number)s schedules are late.", late)
         yield _error(f"{pages[Schedule]}?state=late", text % {"number": formatting.number(late)})
 
@@ -195,10 +192,13 @@ def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
 
 
 def _names(names: Sequence[str]) -> str:
-    named = ", ".join(map(formatting.showable, names[:NAMED]))
-    if len(names) <= NAMED:
+    named = ", ".join(map(formatting.showable, names[: problems.MAX_LISTED_NAMES]))
+    if len(names) <= problems.MAX_LISTED_NAMES:
         return named
-    return gettext("%(names)s and %(number)s more") % {"names": named, "number": formatting.number(len(names) - NAMED)}
+    return gettext("%(names)s and %(number)s more") % {
+        "names": named,
+        "number": formatting.number(len(names) - problems.MAX_LISTED_NAMES),
+    }
 
 
 # --- the database -------------------------------------------------------------------------------------------
@@ -218,7 +218,7 @@ def _transaction_alerts(found: Found) -> Iterator[Alert]:
 
 
 def _dead_row_alerts(tables: Sequence[TableStats]) -> Iterator[Alert]:
-    for table in filter(diagnostic_problems.has_many_dead_rows, tables):
+    for table in filter(problems.has_many_dead_rows, tables):
         params = {"table": table.name, "dead": formatting.number(table.dead), "live": formatting.number(table.live)}
         text = gettext("%(table)s has %(dead)s dead rows and %(live)s live rows. Autovacuum is not keeping up.")
         yield _warning(DATABASE_ANCHOR, text % params)

@@ -9,6 +9,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.diagnostics.group_status import Blocker, GroupStatus, blockers, is_followed, status_of
 from django_pgbus.diagnostics.job_status import Kind, Situation, Standing, Text
 from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal, StreamState
 
@@ -31,38 +32,70 @@ REFUSALS: Final[dict[Refusal, Text]] = {
     ),
 }
 
+# The colour, label and explanation of each status.
+STATUS_LABELS: Final[dict[GroupStatus, tuple[Kind, Text, Text]]] = {
+    GroupStatus.NOT_STARTED: (
+        Kind.WAITING,
+        _("not started"),
+        _("The group gets a cursor when its first worker starts."),
+    ),
+    GroupStatus.HALTED: (Kind.LOST, _("halted"), ""),
+    GroupStatus.PAUSED: (
+        Kind.WAITING,
+        _("paused"),
+        _("Paused since %(time)s. New entries wait until the group is resumed."),
+    ),
+    GroupStatus.NO_WORKER: (
+        Kind.LOST,
+        _("no worker"),
+        _("Entries are waiting, but no running worker consumes this group."),
+    ),
+    GroupStatus.CAUGHT_UP_NO_WORKER: (
+        Kind.WAITING,
+        _("caught up, no worker"),
+        _("No running worker consumes this group. New entries will wait."),
+    ),
+    GroupStatus.WORKER_UNRESPONSIVE: (Kind.WAITING, _("worker unresponsive"), ""),
+    GroupStatus.WORKING: (Kind.RUNNING, _("working"), ""),
+    GroupStatus.BLOCKED_BY_ENTRY: (Kind.WAITING, _("blocked by an entry"), ""),
+    GroupStatus.WAITING_FOR_TRANSACTION: (Kind.WAITING, _("waiting for a transaction"), ""),
+    GroupStatus.BEHIND: (Kind.RUNNING, _("behind"), ""),
+    GroupStatus.CAUGHT_UP: (Kind.READY, _("caught up"), ""),
+}
+
+BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
+    Blocker.ACTIVE_LEASE: _(
+        "Worker %(worker)s has been handling the entries after %(low)s up to %(high)s since %(time)s."
+    ),
+    Blocker.EXPIRED_LEASE: _(
+        "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The next "
+        "available worker will reclaim them."
+    ),
+    Blocker.ENTRY_RUNNING: _("Entry %(position)s is being handled individually."),
+    Blocker.ENTRY_WAITING: _("Entry %(position)s is waiting for its turn."),
+    Blocker.RETRY_SCHEDULED: _("Entry %(position)s failed and will be retried at %(time)s."),
+    Blocker.RETRY_DUE: _("Entry %(position)s failed and has been due for a retry since %(time)s."),
+    Blocker.ROLLED_BACK: _("Position %(position)s was rolled back. The next claim will skip it."),
+    Blocker.OPEN_TRANSACTION: _(
+        "Position %(position)s is not committed yet. The oldest transaction that could commit it belongs to process "
+        "%(pid)s in database %(database)s%(who)s%(age)s."
+    ),
+    Blocker.PREPARED_TRANSACTION: _(
+        "Position %(position)s is not committed yet. The oldest transaction that could commit it is the prepared "
+        "transaction %(name)s in database %(database)s%(age)s."
+    ),
+}
+
 
 def standing(stream: StreamState, group: GroupState, situation: Situation) -> Standing:
     """Return the group's status label, colour and explanation."""
-    if not group.begun:
-        return Standing(
-            kind=Kind.WAITING, state=_("not started"), reason=_("The group gets a cursor when its first worker starts.")
-        )
-    if group.refusal is not None:
-        return Standing(kind=Kind.LOST, state=_("halted"), reason=halt_reason(group))
-    if group.paused_at is not None:
-        since = gettext("Paused since %(time)s. New entries wait until the group is resumed.")
-        return Standing(
-            kind=Kind.WAITING, state=_("paused"), reason=since % {"time": formatting.clock(group.paused_at)}
-        )
-    if not _is_claimed(group) and not _is_followed(stream, group, situation):
-        if group.lag:
-            why = _("Entries are waiting, but no running worker consumes this group.")
-            return Standing(kind=Kind.LOST, state=_("no worker"), reason=why)
-        why = _("No running worker consumes this group. New entries will wait.")
-        return Standing(kind=Kind.WAITING, state=_("caught up, no worker"), reason=why)
-    match group.holds:
-        case (HeldByLease(lapsed=True), *_rest):
-            return Standing(kind=Kind.WAITING, state=_("worker unresponsive"), reason="")
-        case (HeldByLease(), *_rest):
-            return Standing(kind=Kind.RUNNING, state=_("working"), reason="")
-        case (HeldByEntry(), *_rest):
-            return Standing(kind=Kind.WAITING, state=_("blocked by an entry"), reason="")
-        case (HeldByHole(proven=False), *_rest):
-            return Standing(kind=Kind.WAITING, state=_("waiting for a transaction"), reason="")
-    if group.lag:
-        return Standing(kind=Kind.RUNNING, state=_("behind"), reason="")
-    return Standing(kind=Kind.READY, state=_("caught up"), reason="")
+    status = status_of(group, followed=is_followed(stream, group, situation))
+    kind, label, reason = STATUS_LABELS[status]
+    if status is GroupStatus.HALTED:
+        reason = halt_reason(group)
+    elif status is GroupStatus.PAUSED:
+        reason = str(reason) % {"time": formatting.clock(group.paused_at)}
+    return Standing(kind=kind, state=label, reason=reason)
 
 
 def stream_warnings(stream: StreamState, situation: Situation) -> Iterator[dict[str, str]]:
@@ -111,9 +144,7 @@ def repair_command(stream: str, group: str) -> str:
 
 def holds(group: GroupState, situation: Situation) -> list[str]:
     """Return a sentence for each lease, entry or gap that blocks the group, lowest position first."""
-    if group.refusal is not None or not group.begun:
-        return []
-    return [_held(hold, situation) for hold in group.holds]
+    return [str(BLOCKER_TEXTS[blocker]) % _blocker_params(hold, situation) for blocker, hold in blockers(group)]
 
 
 def lag(group: GroupState | None) -> str:
@@ -141,29 +172,11 @@ def rounded(number: int) -> str:
     return formatting.number(int(round(number, -max(0, len(str(number)) - 3))))
 
 
-def _is_claimed(group: GroupState) -> bool:
-    """Return whether some worker has a range of it, and beats."""
-    return bool(group.leases) and not group.lapsed
-
-
-def _is_followed(stream: StreamState, group: GroupState, situation: Situation) -> bool:
-    """Return whether some worker that claims was started for it."""
-    name = f", {stream.name}/{group.name}, "
-    return any(worker.takes_jobs and name in f", {worker.streams}, " for worker in situation.workers)
-
-
-def _held(hold: Hold, situation: Situation) -> str:
+def _blocker_params(hold: Hold, situation: Situation) -> dict[str, str]:
+    """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
     match hold:
         case HeldByLease():
-            text = gettext(
-                "Worker %(worker)s has been handling the entries after %(low)s up to %(high)s since %(time)s."
-            )
-            if hold.lapsed:
-                text = gettext(
-                    "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The "
-                    "next available worker will reclaim them."
-                )
-            return text % {
+            return {
                 "low": formatting.number(hold.low),
                 "high": formatting.number(hold.high),
                 "worker": formatting.showable(situation.name_of(hold.worker)),
@@ -171,41 +184,20 @@ def _held(hold: Hold, situation: Situation) -> str:
                 "until": formatting.clock(hold.until),
             }
         case HeldByEntry():
-            return _held_by_entry(hold)
+            return {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
         case HeldByHole():
-            return _held_by_hole(hold)
+            return {"position": formatting.number(hold.position), **_transaction_params(hold)}
 
 
-def _held_by_entry(hold: HeldByEntry) -> str:
-    params = {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
-    if hold.running:
-        return gettext("Entry %(position)s is being handled individually.") % params
-    if not hold.attempts:
-        return gettext("Entry %(position)s is waiting for its turn.") % params
-    text = gettext("Entry %(position)s failed and will be retried at %(time)s.")
-    if hold.due:
-        text = gettext("Entry %(position)s failed and has been due for a retry since %(time)s.")
-    return text % params
-
-
-def _held_by_hole(hold: HeldByHole) -> str:
-    params = {"position": formatting.number(hold.position)}
-    writer = hold.writer
-    if hold.proven or writer is None:
-        return gettext("Position %(position)s was rolled back. The next claim will skip it.") % params
-    if writer.gid:
-        text = gettext(
-            "Position %(position)s is not committed yet. The oldest transaction that could commit it is the prepared "
-            "transaction %(name)s in database %(database)s%(age)s."
-        )
-        params |= {"name": formatting.showable(writer.gid)}
-    else:
-        text = gettext(
-            "Position %(position)s is not committed yet. The oldest transaction that could commit it belongs to "
-            "process %(pid)s in database %(database)s%(who)s%(age)s."
-        )
-        params |= {"pid": str(writer.pid), "who": ""}
-        if name := writer.application or writer.person:
-            params["who"] = gettext(" (%(name)s)") % {"name": formatting.showable(name)}
+def _transaction_params(hold: HeldByHole) -> dict[str, str]:
+    if (writer := hold.writer) is None:
+        return {}
+    who = writer.application or writer.person
     age = "" if writer.seconds is None else gettext(", open for %(age)s") % {"age": formatting.age(writer.seconds)}
-    return text % {**params, "database": formatting.showable(writer.database or ""), "age": age}
+    return {
+        "name": formatting.showable(writer.gid),
+        "pid": str(writer.pid),
+        "database": formatting.showable(writer.database or ""),
+        "who": gettext(" (%(name)s)") % {"name": formatting.showable(who)} if who else "",
+        "age": age,
+    }

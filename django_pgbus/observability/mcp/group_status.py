@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from django_pgbus.diagnostics.group_status import Blocker, GroupStatus, blockers, status_of
+from django_pgbus.diagnostics.group_status import is_followed as is_followed
 from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import formatting
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal, StreamState
+from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal
 
 REFUSALS: Final[dict[Refusal, str]] = {
     Refusal.FENCE: "The cursor was written by a version with a different rule for which positions are final.",
@@ -14,74 +16,80 @@ REFUSALS: Final[dict[Refusal, str]] = {
     Refusal.HEAD: "The cursor is past the end of the log. Entries were lost, possibly because a backup was restored.",
 }
 
+STATUS_LABELS: Final[dict[GroupStatus, str]] = {
+    GroupStatus.NOT_STARTED: "not started: the group gets a cursor when its first worker starts",
+    GroupStatus.HALTED: "halted",
+    GroupStatus.PAUSED: "paused",
+    GroupStatus.NO_WORKER: "no worker",
+    GroupStatus.CAUGHT_UP_NO_WORKER: "caught up, no worker",
+    GroupStatus.WORKER_UNRESPONSIVE: "worker unresponsive",
+    GroupStatus.WORKING: "working",
+    GroupStatus.BLOCKED_BY_ENTRY: "blocked by an entry",
+    GroupStatus.WAITING_FOR_TRANSACTION: "waiting for a transaction",
+    GroupStatus.BEHIND: "behind",
+    GroupStatus.CAUGHT_UP: "caught up",
+}
+
+BLOCKER_TEXTS: Final[dict[Blocker, str]] = {
+    Blocker.ACTIVE_LEASE: "Worker {worker} has been handling the entries after {low} up to {high} since {time}.",
+    Blocker.EXPIRED_LEASE: (
+        "The lease of worker {worker} on the entries after {low} up to {high} expired at {until}. "
+        "The next available worker will reclaim them."
+    ),
+    Blocker.ENTRY_RUNNING: "Entry {position} is being handled individually.",
+    Blocker.ENTRY_WAITING: "Entry {position} is waiting for its turn.",
+    Blocker.RETRY_SCHEDULED: "Entry {position} failed and will be retried at {time}.",
+    Blocker.RETRY_DUE: "Entry {position} failed and has been due for a retry since {time}.",
+    Blocker.ROLLED_BACK: "Position {position} was rolled back. The next claim will skip it.",
+    Blocker.OPEN_TRANSACTION: (
+        "Position {position} is not committed yet. The oldest transaction that could commit it belongs to process "
+        "{pid} in database {database}{who}{age}."
+    ),
+    Blocker.PREPARED_TRANSACTION: (
+        "Position {position} is not committed yet. The oldest transaction that could commit it is the prepared "
+        "transaction {name} in database {database}{age}."
+    ),
+}
+
 
 def standing(group: GroupState, *, followed: bool) -> str:
     """Return a short label for the group's status."""
-    if not group.begun:
-        return "not begun: a worker gives it a cursor when it starts"
-    if group.refusal is not None:
-        return "refuses to work"
-    if group.paused:
-        return "paused"
-    if not followed and not (group.leases and not group.lapsed):
-        return "no worker follows it" if group.lag else "caught up, no worker follows it"
-    match group.holds:
-        case (HeldByLease(lapsed=True), *_rest):
-            return "its worker fell silent"
-        case (HeldByLease(), *_rest):
-            return "working"
-        case (HeldByEntry(), *_rest):
-            return "held by an entry that failed"
-        case (HeldByHole(proven=False), *_rest):
-            return "waits for a transaction"
-    return "behind" if group.lag else "caught up"
+    return STATUS_LABELS[status_of(group, followed=followed)]
 
 
 def holds(group: GroupState, situation: Situation) -> list[str]:
-    """Return a sentence for each lease, entry or gap that blocks the group, lowest position first."""
+    """Return a sentence for each lease, entry or gap that blocks the group, or the reason why the group is halted."""
     if group.refusal is not None:
-        return [
-            f"{REFUSALS[group.refusal]} Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
-        ]
-    return [formatting.text_of(_held(hold, situation)) for hold in group.holds] if group.begun else []
+        advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
+        return [f"{REFUSALS[group.refusal]} {advice}"]
+    return [
+        formatting.text_of(BLOCKER_TEXTS[blocker].format_map(_blocker_params(hold, situation)))
+        for blocker, hold in blockers(group)
+    ]
 
 
-def _held(hold: Hold, situation: Situation) -> str:
+def _blocker_params(hold: Hold, situation: Situation) -> dict[str, object]:
+    """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
     match hold:
-        case HeldByLease(low=low, high=high):
-            worker, since = situation.name_of(hold.worker), formatting.told(hold.claimed_at)
-            if hold.lapsed:
-                ended = formatting.told(hold.until)
-                return (
-                    f"The lease of worker {worker} on the entries after {low} up to {high} expired at {ended}. "
-                    "The next available worker will reclaim them."
-                )
-            return f"Worker {worker} has been handling the entries after {low} up to {high} since {since}."
-        case HeldByEntry(position=position):
-            if hold.running:
-                return f"Entry {position} is being handled individually."
-            if not hold.attempts:
-                return f"Entry {position} is waiting for its turn."
-            when = f"{'since' if hold.due else 'at'} {formatting.told(hold.due_at)}"
-            return f"Entry {position} failed. Its retry is due {when}."
+        case HeldByLease():
+            return {
+                "low": hold.low,
+                "high": hold.high,
+                "worker": situation.name_of(hold.worker),
+                "time": formatting.told(hold.claimed_at),
+                "until": formatting.told(hold.until),
+            }
+        case HeldByEntry():
+            return {"position": hold.position, "time": formatting.told(hold.due_at)}
         case HeldByHole():
-            return _held_by_hole(hold)
-
-
-def _held_by_hole(hold: HeldByHole) -> str:
-    writer = hold.writer
-    if hold.proven or writer is None:
-        return f"Position {hold.position} was rolled back. The next claim will skip it."
-    age = "" if writer.seconds is None else f", open for {formatting.age(writer.seconds)}"
-    if writer.gid:
-        who = f"is the prepared transaction {writer.gid} in database {writer.database}"
-    else:
-        name = writer.application or writer.person
-        who = f"belongs to process {writer.pid} in database {writer.database}{f' ({name})' if name else ''}"
-    return f"Position {hold.position} is not committed yet. The oldest transaction that could commit it {who}{age}."
-
-
-def is_followed(stream: StreamState, group: GroupState, situation: Situation) -> bool:
-    """Return whether some worker that claims was started for it."""
-    name = f", {stream.name}/{group.name}, "
-    return any(worker.takes_jobs and name in f", {worker.streams}, " for worker in situation.workers)
+            if (writer := hold.writer) is None:
+                return {"position": hold.position}
+            who = writer.application or writer.person
+            return {
+                "position": hold.position,
+                "name": writer.gid,
+                "pid": writer.pid,
+                "database": writer.database,
+                "who": f" ({who})" if who else "",
+                "age": "" if writer.seconds is None else f", open for {formatting.age(writer.seconds)}",
+            }

@@ -1,0 +1,95 @@
+"""
+Decide what state a consumer group is in, and what blocks it.
+
+The admin and the MCP server both use these decisions. Each supplies its own wording: the admin's is translated, and
+the MCP server's is always English.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, StreamState
+
+
+class GroupStatus(Enum):
+    """The state of a consumer group. If several apply, the first one listed is used."""
+
+    NOT_STARTED = auto()  # The group has no cursor yet.
+    HALTED = auto()  # The cursor does not match the stream.
+    PAUSED = auto()
+    NO_WORKER = auto()  # Entries are waiting, and no worker consumes the group.
+    CAUGHT_UP_NO_WORKER = auto()
+    WORKER_UNRESPONSIVE = auto()  # The lease on the lowest claimed range has expired.
+    WORKING = auto()
+    BLOCKED_BY_ENTRY = auto()
+    WAITING_FOR_TRANSACTION = auto()
+    BEHIND = auto()
+    CAUGHT_UP = auto()
+
+
+class Blocker(Enum):
+    """The reason why a group's committed position cannot move past a lease, a retry entry or a gap."""
+
+    ACTIVE_LEASE = auto()
+    EXPIRED_LEASE = auto()
+    ENTRY_RUNNING = auto()
+    ENTRY_WAITING = auto()  # The entry has had no attempt yet.
+    RETRY_SCHEDULED = auto()
+    RETRY_DUE = auto()
+    ROLLED_BACK = auto()  # No transaction can fill the gap, so the next claim skips it.
+    OPEN_TRANSACTION = auto()
+    PREPARED_TRANSACTION = auto()
+
+
+def is_followed(stream: StreamState, group: GroupState, situation: Situation) -> bool:
+    """Return True if a running worker is configured to consume the group."""
+    name = f", {stream.name}/{group.name}, "
+    return any(worker.takes_jobs and name in f", {worker.streams}, " for worker in situation.workers)
+
+
+def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
+    """Return the state of the group. `followed` is the result of `is_followed()`."""
+    if not group.begun:
+        return GroupStatus.NOT_STARTED
+    if group.refusal is not None:
+        return GroupStatus.HALTED
+    if group.paused:
+        return GroupStatus.PAUSED
+    has_active_lease = bool(group.leases) and not group.lapsed
+    if not followed and not has_active_lease:
+        return GroupStatus.NO_WORKER if group.lag else GroupStatus.CAUGHT_UP_NO_WORKER
+    match group.holds:
+        case (HeldByLease(lapsed=True), *_rest):
+            return GroupStatus.WORKER_UNRESPONSIVE
+        case (HeldByLease(), *_rest):
+            return GroupStatus.WORKING
+        case (HeldByEntry(), *_rest):
+            return GroupStatus.BLOCKED_BY_ENTRY
+        case (HeldByHole(proven=False), *_rest):
+            return GroupStatus.WAITING_FOR_TRANSACTION
+    return GroupStatus.BEHIND if group.lag else GroupStatus.CAUGHT_UP
+
+
+def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
+    """Return what blocks the group, lowest position first. A group without a valid cursor has no blockers."""
+    if group.refusal is not None or not group.begun:
+        return []
+    return [(_blocker(hold), hold) for hold in group.holds]
+
+
+def _blocker(hold: Hold) -> Blocker:
+    match hold:
+        case HeldByLease():
+            return Blocker.EXPIRED_LEASE if hold.lapsed else Blocker.ACTIVE_LEASE
+        case HeldByEntry():
+            if hold.running:
+                return Blocker.ENTRY_RUNNING
+            if not hold.attempts:
+                return Blocker.ENTRY_WAITING
+            return Blocker.RETRY_DUE if hold.due else Blocker.RETRY_SCHEDULED
+        case HeldByHole():
+            if hold.proven or hold.writer is None:
+                return Blocker.ROLLED_BACK
+            return Blocker.PREPARED_TRANSACTION if hold.writer.gid else Blocker.OPEN_TRANSACTION
