@@ -285,8 +285,8 @@ def test_claims_say_whether_their_holder_beats(admin_client: Client) -> None:
     rows.a_claim(rows.a_running(**rows.event()), leased_until=late)  # its message was renewed
     rows.a_claim(rows.an_archived(**rows.event()), leased_until=None, completed_at=late)
     context = shown(admin_client)["claims"]
-    told = [row["state"].partition(" until ")[0].partition(" since ")[0].split()[0] for row in context["rows"]]
-    assert told == ["running", "silent", "running", "completed"]
+    told = [row["state"].split()[0].rstrip(",") for row in context["rows"]]
+    assert told == ["running", "unresponsive", "running", "completed"]
     assert (context["running"], context["silent"], context["completed"]) == ("2", "1", "1")
     for row in context["rows"]:
         assert admin_client.get(row["url"], follow=True).status_code == 200
@@ -316,7 +316,7 @@ def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None
     context = shown(admin_client)
     assert jobs(context["pending"]) == [running.id]
     assert jobs(context["processed"]) == [second.id]
-    assert [(row["job"], row["state"].split()[0]) for row in context["claims"]["rows"]] == [
+    assert [(row["job"], row["state"].split(",")[0]) for row in context["claims"]["rows"]] == [
         (str(running.id), "running")
     ]
     assert [(str(row["reason"]), row["number"]) for row in context["skipped"]] == [("being handled", "1")]

@@ -105,7 +105,7 @@ def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) ->
         "finished per minute": "0",
         "failures": formatting.NOTHING,
     }
-    assert plain(found["parked"]["note"]) == "oldest for 2 h 0 min"
+    assert plain(found["parked"]["note"]) == "oldest: 2 h 0 min"
     assert found["dead letters"]["note"] == "1 in the last hour"
     assert found["worker"]["note"] == "3 of 10 threads busy"
     assert found["retrying"]["url"] == listed("delayed", "?reason=retry")
@@ -308,7 +308,7 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
     assert found["1 dead letter in a stream needs attention."] == listed("streamlog")
     unknown = f"{rows.GONE} has waiting jobs, but cannot be imported on this server."
     assert found[unknown] == listed("message", f"?q={rows.GONE}")
-    assert found["A transaction has been open for 14 min 3 s, of process 4711 (shop-web, shop, idle)."] == (
+    assert found["A transaction has been open for 14 min 3 s in process 4711 (shop-web, shop, idle)."] == (
         "#pgbus-database"
     )
     assert (
@@ -492,4 +492,4 @@ def test_names_marked_as_safe_are_still_text(admin_client: Client, monkeypatch: 
 
 def test_a_name_that_is_no_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(problems, "unknown_tasks", lambda: ["shop.\udcff"])
-    assert "shop.\\udcff waits" in shown(admin_client).content.decode()
+    assert "shop.\\udcff has waiting jobs" in shown(admin_client).content.decode()

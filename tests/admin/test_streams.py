@@ -241,7 +241,7 @@ def test_a_hole_is_told_with_the_oldest_transaction() -> None:
         assert hole.writer.application == "shop-import"
         assert hole.writer.database == connection.settings_dict["NAME"]
         assert str(standing(stream).state) == "waiting for a transaction"
-        assert "Position 3 is not committed." in held(stream)
+        assert "Position 3 is not committed yet." in held(stream)
         assert "(shop-import), open for" in held(stream)
     (hole,) = only(stream).holds
     assert isinstance(hole, HeldByHole)
@@ -286,9 +286,9 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
 @pytest.mark.parametrize(
     ("changes", "refusal", "why"),
     [
-        ({"fence": 99}, Refusal.FENCE, "another rule"),
+        ({"fence": 99}, Refusal.FENCE, "a different rule"),
         ({"epoch": "7000000000000000000/16384"}, Refusal.EPOCH, "belongs to a different log"),
-        ({"claimed": 99}, Refusal.HEAD, "past the end of the log"),
+        ({"claimed": 99}, Refusal.HEAD, "past the end of the stream"),
     ],
 )
 def test_a_group_that_refuses_says_why_and_what_to_do(
@@ -301,7 +301,7 @@ def test_a_group_that_refuses_says_why_and_what_to_do(
     assert why in said
     assert "pgbus_doctor --repair-cursor ledger/totals" in said
     (row,) = listed(admin_client)["rows"]
-    assert row["warnings"] == [{"kind": "lost", "text": "Group totals: refuses."}]
+    assert row["warnings"] == [{"kind": "lost", "text": "Group totals: halted."}]
 
 
 def test_a_group_without_a_cursor_and_one_that_is_paused_say_so() -> None:
@@ -345,7 +345,7 @@ def test_who_keeps_what_is_past_its_age_is_told(admin_client: Client) -> None:
     (row,) = listed(admin_client)["rows"]
     assert "Expired entries are being kept for groups audit, mail." in [warning["text"] for warning in row["warnings"]]
     said = text(admin_client, address(stream))
-    assert "Entries are kept for 1 d 0 h, and until every group has handled them." in said
+    assert "Entries are kept for at least 1 d 0 h, and until every group has handled them." in said
     StreamLog.objects.update(drops_unhandled=True)
     state = stats.stream(stream.pk)
     assert state is not None
@@ -434,7 +434,7 @@ def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None
     ]
     assert "BrokenRow: line 1043" in context["failed"]["rows"][0]["error"]
     (lease,) = context["leases"]["rows"]
-    assert (lease["range"], lease["worker"], lease["reclaims"]) == ("after 20 to 30", "shop-7", "2")
+    assert (lease["range"], lease["worker"], lease["reclaims"]) == ("after 20 up to 30", "shop-7", "2")
     cards = {str(card["label"]): card["number"] for card in context["cards"]}
     assert (cards["head"], cards["retrying"], cards["dead letter"]) == ("30", "2", "1")
     for row in context["failed"]["rows"]:
@@ -524,7 +524,7 @@ def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     assert [str(one["label"]) for one in row["decisions"]] == ["Resume"], "it has claimed nothing yet"
     asked = ask(admin_client, decision("resume", stream, group="totals"))
     assert asked.context["stands"] == "The group is behind by 2 entries."
-    assert told(confirm(admin_client, decision("resume", stream, group="totals"))) == ["Group totals is resumed."]
+    assert told(confirm(admin_client, decision("resume", stream, group="totals"))) == ["Group totals has been resumed."]
     assert ConsumerGroup.objects.get().paused_at is None
     about = ("streamlog", str(stream.pk))
     assert logged() == [(*about, "Group totals was paused."), (*about, "Group totals was resumed.")]

@@ -23,8 +23,9 @@ pytestmark = pytest.mark.django_db
 
 
 @pytest.fixture(autouse=True)
-def well(db: None) -> Worker:
-    """A worker that beats and serves everything."""
+def well(db: None, monkeypatch: pytest.MonkeyPatch) -> Worker:
+    """A healthy worker that serves every queue."""
+    monkeypatch.setattr(problems, "tables", list)  # Earlier tests leave dead rows, which would add a warning.
     Subscription.objects.all().delete()
     StreamLog.objects.all().delete()
     worker = rows.a_worker(queues="*, @*: 5", running=0)
@@ -101,7 +102,7 @@ def test_all_is_well_to_both(admin_client: Client) -> None:
         (
             a_queue_that_nobody_serves,
             "No running worker serves queue imports: 1 ready",
-            "No running worker serves queue imports: 1 ready",
+            "No running worker serves queue imports. Ready jobs: 1;",
         ),
         (a_paused_queue, "Queue imports is paused: 1 ready", "Queue imports has been paused since"),
         (a_paused_queue_of_delayed_jobs, "Queue imports is paused: 1 delayed", "and 1 job is waiting in it"),
