@@ -1,11 +1,25 @@
 """
-Streams: an append-only log that any number of consumer groups read, each at its own pace.
+Streams: append-only logs that any number of consumer groups read, each at its own pace.
 
-`Stream.append` writes in the caller's transaction, and what is committed stays, in one order, until retention drops it.
-A group has a cursor of its own: ranges of entries are leased to its workers, handled, and committed; what fails is
-retried on its own. A group can be started later, or rewound, and then reads again what is still there.
+`Stream.append` writes an entry in the caller's transaction. Committed entries keep their order until retention removes
+them. Each consumer group has a cursor that records its progress. Workers lease ranges of entries, call the group's
+handler, and commit each range. An entry that fails becomes a *retry entry*, a row that is retried separately. A group
+that is added later, or rewound, reads the entries that are still stored.
 
-Nothing is skipped, although transactions commit in another order than they took their positions: a group never passes a
-position that can still appear (`fence.py`, docs/architecture/streams.md). Nothing starves: what proves that is kept until
-it proves. An entry is handled at least once; once, where a `transactional` handler writes to this database.
+Guarantees (docs/architecture/streams.md has the proofs):
+
+- No entry is skipped, even though transactions may commit their positions out of order. A group never moves past a
+  position that can still be committed (`consuming/fence.py`).
+- A group that waits at a missing position waits only for transactions that were already running when it saw the gap.
+- Every entry is handled at least once. What a `transactional` handler writes to this database is committed exactly
+  once.
+
+Terms used in this package:
+
+- *log*: the table that stores the entries of one stream.
+- *head*: the last position that the stream's sequence has issued, whether or not its entry is committed.
+- *range*: the positions (low, high] that one worker has leased.
+- *gap*: a position without a visible entry. Its transaction is still running or has rolled back.
+- *final*: a position is final once its transaction has ended, so that it can no longer change from a gap to an entry.
+- *backlog*: the retry entries of one key that wait behind each other.
 """

@@ -1,8 +1,9 @@
 """
-Appending: one statement in the caller's transaction, whatever happens to the partitions.
+Append entries to a stream with one statement in the caller's transaction.
 
-It waits for nobody. One that finds no partition makes it and is run again; where it stands in somebody's
-transaction it stands in a savepoint, so that this transaction goes on.
+Appends normally do not wait for each other or for consumers. If the partition for its position is missing, an append
+creates the partition and tries again. Inside the caller's transaction the insert uses a savepoint, so that this failure
+does not abort the transaction.
 """
 
 from __future__ import annotations
@@ -21,58 +22,60 @@ from django_pgbus.streams.logs import Log
 
 T = TypeVar("T")
 
-ATTEMPTS: Final = 5
-STATEMENT: Final = 1000  # entries of one statement; more are copied
+MAX_ATTEMPTS: Final = 5
+# Larger appends use COPY instead of INSERT.
+MAX_INSERT_ENTRIES: Final = 1000
 NO_TABLE: Final = "42P01"
 CHECK_VIOLATION: Final = "23514"
 
 
 def append(stream: str, payload: str) -> int:
-    """Append one entry, encoded, and return its position."""
+    """Append one JSON-encoded payload and return its position."""
 
     def insert(log: Log) -> int:
         position: int = logs_sql.APPEND.of(log.id).tuples(payload=payload)[0][0]
-        log.room.saw(position)
+        log.headroom.record_position(position)
         return position
 
-    return _appended(stream, 1, insert)
+    return _insert_with_retries(stream, 1, insert)
 
 
 def append_many(stream: str, payloads: Sequence[str]) -> int:
-    """Append entries, encoded, all or none in one statement, and return how many."""
+    """Append JSON-encoded payloads atomically, in one statement, and return how many were appended."""
 
     def insert(log: Log) -> int:
         rows = logs_sql.APPEND_MANY.of(log.id).tuples(payloads=texts(payloads))
-        log.room.saw(rows[-1][0])
+        log.headroom.record_position(rows[-1][0])
         return len(rows)
 
     def copy(log: Log) -> int:
         _copy(log, payloads)
         return len(payloads)
 
-    return _appended(stream, len(payloads), insert if len(payloads) <= STATEMENT else copy)
+    return _insert_with_retries(stream, len(payloads), insert if len(payloads) <= MAX_INSERT_ENTRIES else copy)
 
 
-def _appended(stream: str, entries: int, insert: Callable[[Log], T]) -> T:
-    for attempt in range(1, ATTEMPTS + 1):
+def _insert_with_retries(stream: str, entries: int, insert: Callable[[Log], T]) -> T:
+    for attempt in range(1, MAX_ATTEMPTS + 1):
         log = logs.find(stream)
         if entries > log.partition_size:
             partitions.make_room(log.id, log.partition_size, entries)
-        alone = partitions.is_alone()
-        bare = alone or log.room.is_enough(log.id, log.partition_size, entries)
+        autocommit = partitions.is_alone()
+        skip_savepoint = autocommit or log.headroom.is_enough(log.id, log.partition_size, entries)
         try:
-            if bare:
+            if skip_savepoint:
                 result = insert(log)
             else:
                 with transaction.atomic(using=database()):
                     result = insert(log)
         except DatabaseError as error:
-            can_go_on = (alone or not bare) and attempt < ATTEMPTS  # else the caller's transaction is lost
+            # Without a savepoint, the error has aborted the caller's transaction.
+            can_retry = (autocommit or not skip_savepoint) and attempt < MAX_ATTEMPTS
             if sqlstate(error) == NO_TABLE:
-                logs.forget(stream)  # dropped, and perhaps made anew since
-                if not can_go_on:
+                logs.forget(stream)  # The table was dropped, and may have been recreated under another id.
+                if not can_retry:
                     raise logs.does_not_exist(stream) from error
-            elif _finds_no_partition(error) and can_go_on:
+            elif _is_missing_partition(error) and can_retry:
                 partitions.make_room(log.id, log.partition_size, entries)
             else:
                 raise
@@ -82,18 +85,22 @@ def _appended(stream: str, entries: int, insert: Callable[[Log], T]) -> T:
     raise AssertionError("unreachable")
 
 
-def _finds_no_partition(error: DatabaseError) -> bool:
-    """Return whether there is no partition for an entry; a constraint that somebody has put on a log has a name."""
+def _is_missing_partition(error: DatabaseError) -> bool:
+    """Return whether the insert failed for lack of a partition. Unlike other check violations, that names no constraint."""
     diagnosis: Any = getattr(error.__cause__, "diag", None)
     return sqlstate(error) == CHECK_VIOLATION and diagnosis is not None and diagnosis.constraint_name is None
 
 
 def _copy(log: Log, payloads: Sequence[str]) -> None:
-    """Append by COPY, which passes the trigger too; a line of JSON has no tabs or newlines, but it has backslashes."""
+    """
+    Append with COPY, which also fires the table's trigger.
+
+    Encoded JSON contains no tabs or newlines, so only backslashes need escaping.
+    """
     connection = connections[database()]
     connection.validate_no_broken_transaction()
     text = f"COPY {log_table(log.id)} (payload) FROM STDIN"
     with connection.wrap_database_errors, connection.cursor() as cursor, cursor.copy(text) as copy:
-        for start in range(0, len(payloads), STATEMENT):
-            lines = "\n".join(payloads[start : start + STATEMENT])
+        for start in range(0, len(payloads), MAX_INSERT_ENTRIES):
+            lines = "\n".join(payloads[start : start + MAX_INSERT_ENTRIES])
             copy.write(lines.replace("\\", "\\\\") + "\n")

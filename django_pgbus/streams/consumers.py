@@ -1,14 +1,14 @@
 """
-`consume`: what makes a function the handler of a stream, for one group.
+The `@consume` decorator, which registers a function as the handler of one consumer group of a stream.
 
     @consume("ledger", group="totals", batch_size=1000, transactional=True)
     def add_up(entries): ...
 
     @consume("ledger", group="mail", key=lambda entry: entry.payload["customer"])
-    async def tell(entry): ...
+    async def send_mail(entry): ...
 
-With `batch_size` the function gets a list of entries, without it one entry at a time. Modules named `handlers` or `streams`
-in the installed apps are imported when a worker starts and after `migrate`.
+With `batch_size` the function receives a list of entries. Without it, the function receives one entry at a time.
+Modules named `handlers` or `streams` in the installed apps are imported when a worker starts and after `migrate`.
 """
 
 from __future__ import annotations
@@ -44,13 +44,18 @@ Start = str | int | datetime
 Key = Callable[[Entry], Any]
 Route = str | Callable[[Entry], Any]
 
-ONE_BY_ONE: Final = 100  # entries of one range for a handler that takes them one at a time
-LARGEST: Final = 100_000
+# How many entries a worker claims at once for a handler without `batch_size`.
+DEFAULT_RANGE_ENTRIES: Final = 100
+MAX_BATCH_SIZE: Final = 100_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Consumer:
-    """A consumer as it was declared; `batch_size` None: one entry at a time. `timeout` is that of one call."""
+    """
+    The handler of a consumer group, with the options given to `@consume`.
+
+    If `batch_size` is None, the handler takes one entry at a time. `timeout` applies to each call of the handler.
+    """
 
     path: str
     func: Callable[..., Any]
@@ -68,37 +73,38 @@ class Consumer:
 
     @property
     def limit(self) -> int:
-        """Return how many entries one range has at most."""
-        return self.batch_size or ONE_BY_ONE
+        """Return the maximum number of entries that a worker claims at once."""
+        return self.batch_size or DEFAULT_RANGE_ENTRIES
 
     @property
     def attempts(self) -> int:
-        """Return how many runs of one entry there are before it is a dead letter."""
+        """Return how many attempts an entry gets before it becomes a dead letter."""
         return self.max_attempts or get_settings().MAX_ATTEMPTS
 
     @property
     def is_async(self) -> bool:
-        """Return whether it is to be awaited."""
+        """Return whether the handler is a coroutine function."""
         return inspect.iscoroutinefunction(self.func)
 
     @property
     def name(self) -> str:
-        """Return stream and group, as people write them."""
+        """Return the group's full name, "STREAM/GROUP"."""
         return f"{self.stream}/{self.group}"
 
     def decorated(self) -> Consumer:
-        """Return it with what its name stands for by now: decorators above `consume` count, as for any other caller."""
+        """Return a copy whose handler includes the decorators that were applied above `@consume`."""
         try:
-            named = imported(self.path, "handler of a stream")
+            current = imported(self.path, "handler of a stream")
         except ImportError:
             return self
-        # Without a trace of it, a function of the same name is another: one defined later, or the one that it wraps.
-        is_namesake = getattr(named, "__qualname__", None) == self.func.__qualname__
-        wraps_it = inspect.unwrap(named, stop=lambda func: func is self.func) is self.func
-        return replace(self, func=named) if callable(named) and (wraps_it or not is_namesake) else self
+        # A function that has the same name but does not wrap the handler is not a decorated version of it. It is a
+        # later redefinition, or the function that the handler itself wraps.
+        has_same_name = getattr(current, "__qualname__", None) == self.func.__qualname__
+        wraps_handler = inspect.unwrap(current, stop=lambda func: func is self.func) is self.func
+        return replace(self, func=current) if callable(current) and (wraps_handler or not has_same_name) else self
 
 
-# What has been declared in this process, by stream and group.
+# The consumers declared in this process, by (stream name, group name).
 consumers: dict[tuple[str, str], Consumer] = {}
 
 
@@ -117,16 +123,22 @@ def consume(
     sensitive: Iterable[str] = (),
 ) -> Callable[[F], F]:
     """
-    Make a function the handler of a stream for one group, which has a cursor of its own.
+    Register the decorated function as the handler of one consumer group. Each group has its own cursor in the stream.
 
-    The stream is a `Stream` or its name. With `batch_size` the function gets a list of up to so many entries, without it
-    one `Entry`. `start` says where a new group begins: "beginning", "end", a position, or a datetime. `key(entry)` returns
-    what is handled in order (None: it does not matter); `route_to` names a queue, or is a function that returns one for
-    each entry (None: none), and the function then runs as a job of that queue, one for each entry. With `transactional`
-    it runs in the transaction that commits its range. `max_attempts`, `backoff(exception, entry)` and `timeout` as for
-    tasks; `sensitive` names keys of the payload that nobody may read. Raises InvalidHandler or InvalidStream.
+    - `stream`: a `Stream` or its name.
+    - `batch_size`: pass the handler a list of up to this many entries. By default it receives one `Entry` per call.
+    - `start`: where a new group starts reading: "beginning", "end", a position, or a datetime.
+    - `key`: a function that returns the key of an entry. Entries with the same key are handled in order. Entries whose
+      key is None are not ordered.
+    - `route_to`: a queue name, or a function that returns one for each entry (or None to skip the entry). The handler
+      then runs as a job in that queue, once for each entry.
+    - `transactional`: run the handler in the same transaction that records its entries as handled.
+    - `max_attempts`, `backoff(exception, entry)` and `timeout`: the same as for tasks.
+    - `sensitive`: the payload keys whose values are masked wherever pgbus shows them.
+
+    Raises InvalidHandler or InvalidStream.
     """
-    of = stream.name if isinstance(stream, Stream) else check_stream_name(stream)
+    stream_name = stream.name if isinstance(stream, Stream) else check_stream_name(stream)
     name = _checked_group(group)
 
     def declare(func: F) -> F:
@@ -135,7 +147,7 @@ def consume(
             consumer = Consumer(
                 path=path,
                 func=func,
-                stream=of,
+                stream=stream_name,
                 group=name,
                 batch_size=_checked_batch_size(batch_size),
                 start=_checked_start(start),
@@ -149,31 +161,31 @@ def consume(
             )
         except InvalidTask as error:
             raise InvalidHandler(f"{path}: {error}") from None
-        _check_together(consumer)
-        other = consumers.get((of, name))
+        _check_option_combinations(consumer)
+        other = consumers.get((stream_name, name))
         if other is not None and other.path != path:
             raise InvalidHandler(
-                f"The group {name!r} of {of!r} has two handlers, {other.path} and {path}. Two functions that each read "
-                "all entries are two groups."
+                f"The group {name!r} of {stream_name!r} has two handlers, {other.path} and {path}. Give each handler a "
+                "different group name."
             )
-        mention(of)
-        consumers[of, name] = consumer
+        mention(stream_name)
+        consumers[stream_name, name] = consumer
         return func
 
     return declare
 
 
 def consumer_of(stream: str, group: str, path: str) -> Consumer | None:
-    """Return the consumer of a group, or None where this process cannot import its handler."""
+    """Return the consumer of a group, or None if this process cannot import its handler."""
     if (stream, group) not in consumers:
         try:
             import_module(path.rpartition(".")[0])
-        except (Exception, SystemExit):  # importing runs code of the project
+        except (Exception, SystemExit):  # The import runs project code, which may raise anything.
             return None
     return consumers.get((stream, group))
 
 
-def _check_together(consumer: Consumer) -> None:
+def _check_option_combinations(consumer: Consumer) -> None:
     if consumer.route_to is not None:
         for name, given in (
             ("batch_size", consumer.batch_size is not None),
@@ -182,16 +194,18 @@ def _check_together(consumer: Consumer) -> None:
         ):
             if given:
                 raise InvalidHandler(
-                    f"{consumer.path}: {name} has no meaning with route_to: each entry becomes a job of its own in a queue."
+                    f"{consumer.path}: {name} cannot be combined with route_to, which runs each entry as a separate job."
                 )
     if consumer.is_async and consumer.transactional:
-        raise InvalidHandler(f"{consumer.path}: Django's transactions are synchronous, so an async handler has none.")
+        raise InvalidHandler(
+            f"{consumer.path}: an async handler cannot be transactional. Django's transactions are synchronous."
+        )
 
 
 def _checked_group(value: object) -> str:
     if not isinstance(value, str) or not value or len(value) > 100 or not value.isprintable() or "/" in value:
         raise InvalidHandler(
-            f"group is a name of 1 to 100 printable characters without a slash, not {short_repr(value)}."
+            f"group must be a string of 1 to 100 printable characters without a slash, got {short_repr(value)}."
         )
     return value
 
@@ -199,26 +213,29 @@ def _checked_group(value: object) -> str:
 def _checked_path(func: Any) -> str:
     if isinstance(func, Task):
         raise InvalidHandler(
-            f"{func.module_path} is a task. A handler of a stream is a plain function; let it enqueue the task."
+            f"{func.module_path} is a task, but a stream handler must be a plain function. Write a handler that "
+            "enqueues the task."
         )
     name = getattr(func, "__qualname__", "")
     if not inspect.isfunction(func) or not name:
-        raise InvalidHandler(f"consume() takes a function, not {short_repr(func)}.")
+        raise InvalidHandler(f"consume() must decorate a function, got {short_repr(func)}.")
     path = f"{func.__module__}.{name}"
     if "<" in name:
-        raise InvalidHandler(f"Workers cannot import {name}: write the handler at the top level of a module.")
+        raise InvalidHandler(f"Workers cannot import {name}. Define the handler at the top level of a module.")
     if error := call_error(func, 1):
-        raise InvalidHandler(f"A handler takes one argument; {path} cannot be called so: {error}.")
+        raise InvalidHandler(f"The handler {path} must be callable with one argument: {error}.")
     if inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
-        raise InvalidHandler(f"{path} contains a yield: calling it would make a generator and run nothing of it.")
+        raise InvalidHandler(
+            f"{path} is a generator function, so calling it would run none of its code. Remove the yield."
+        )
     return path
 
 
 def _checked_batch_size(value: object) -> int | None:
     if value is None:
         return None
-    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= LARGEST:
-        raise InvalidHandler(f"batch_size is a whole number from 1 to {LARGEST:,}, not {short_repr(value)}.")
+    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= MAX_BATCH_SIZE:
+        raise InvalidHandler(f"batch_size must be an integer from 1 to {MAX_BATCH_SIZE:,}, got {short_repr(value)}.")
     return value
 
 
@@ -233,21 +250,23 @@ def _checked_start(value: object) -> Start:
         case datetime() if value.tzinfo is not None:
             return value
         case datetime():
-            raise InvalidHandler(f"start={value!r} has no time zone, so it names no moment.")
-    raise InvalidHandler(f'start is "beginning", "end", a position from 1 or a datetime, not {short_repr(value)}.')
+            raise InvalidHandler(f"start must be a datetime with a time zone, got {value!r}.")
+    raise InvalidHandler(
+        f'start must be "beginning", "end", a position of 1 or more, or a datetime, got {short_repr(value)}.'
+    )
 
 
 def _checked_function(name: str, value: Any) -> Any:
     if value is None:
         return None
     if not callable(value) or inspect.iscoroutinefunction(value):
-        raise InvalidHandler(f"{name} is a plain function that takes an entry, not {short_repr(value)}.")
+        raise InvalidHandler(f"{name} must be a synchronous function that takes an entry, got {short_repr(value)}.")
     try:
         error = call_error(value, 1)
-    except ValueError:  # a built-in without a signature
+    except ValueError:  # Some built-in functions have no signature to check.
         return value
     if error:
-        raise InvalidHandler(f"{name} is called with one entry: {error}.")
+        raise InvalidHandler(f"{name} must be callable with one argument, the entry: {error}.")
     return value
 
 
@@ -256,7 +275,7 @@ def _checked_route(value: Any) -> Any:
 
 
 def route_queue(name: object) -> str:
-    """Return the name under which a queue of routed entries is stored; raises InvalidHandler."""
+    """Return the stored name of a queue that entries are routed to. Raises InvalidHandler for an invalid name."""
     try:
         plain = name.removeprefix(EVENT_QUEUE) if isinstance(name, str) else name
         return check_name(f"{EVENT_QUEUE}{check_name(plain)}")

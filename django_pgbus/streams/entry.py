@@ -1,4 +1,4 @@
-"""An entry of a stream, as handlers and readers get it."""
+"""The `Entry` objects that stream handlers and `Stream.read()` receive."""
 
 from __future__ import annotations
 
@@ -10,12 +10,14 @@ from django_pgbus.postgres.timestamps import moment
 
 class Entry:
     """
-    One entry: `payload` as it was appended, `position` in its stream, `attempt` from 1.
+    One entry of a stream.
 
-    Whoever calls a handler in a test makes one by hand: `Entry(payload={"order": 7})`.
+    `payload` is the value that was appended, `position` is the entry's number in the stream, and `attempt` counts from
+    1. To call a handler directly in a test, create an entry yourself: `Entry(payload={"order": 7})`.
     """
 
-    # Tens of thousands are made each second, so the time stays a number until it is asked for (postgres/timestamps.py).
+    # Workers create tens of thousands of entries per second, so the timestamp stays an integer until `appended_at` is
+    # read (see postgres/timestamps.py).
     __slots__ = ("_at", "attempt", "payload", "position", "stream")
 
     def __init__(self, stream: str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1) -> None:
@@ -27,7 +29,7 @@ class Entry:
 
     @property
     def appended_at(self) -> datetime:
-        """Return when it was appended, in UTC: when the statement that wrote it began."""
+        """Return the start time, in UTC, of the statement that appended this entry."""
         return moment(self._at)
 
     def __repr__(self) -> str:

@@ -1,4 +1,4 @@
-"""Groups: declared, paused, rewound, rolled forward, repaired."""
+"""Declare, pause, rewind and repair consumer groups, and advance their `committed` position."""
 
 from __future__ import annotations
 
@@ -21,14 +21,15 @@ from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import ensure
 
-MOST: Final = 1000
+# The most groups whose `committed` position one call of roll_forward() advances.
+MAX_ROLL_FORWARD_GROUPS: Final = 1000
 
 
 def declare(declared: Iterable[Consumer]) -> int:
     """
-    Write the groups of these consumers, with a cursor for each that is new, and return how many groups there are.
+    Store the groups of these consumers, create a cursor for each new group, and return the number of groups.
 
-    Their streams are made if need be. Locks: stream_groups.
+    Missing streams are created too. Locks: stream_groups.
     """
     count = 0
     for consumer in sorted(declared, key=lambda consumer: (consumer.stream, consumer.group)):
@@ -58,9 +59,9 @@ def _declare(consumer: Consumer) -> None:
 
 def _start(stream: int, size: int, start: Start) -> int:
     """
-    Return the position after which a new group begins.
+    Return the position after which a new group starts reading.
 
-    Never the one before the first entry that is visible: what is missing before that may still appear.
+    This is never derived from the first visible entry, because a running transaction may still commit a lower position.
     """
     match start:
         case "beginning":
@@ -76,13 +77,13 @@ def _start(stream: int, size: int, start: Start) -> int:
 
 
 def _beginning(stream: int, size: int) -> int:
-    """Return the position before the first that the log has room for."""
+    """Return the position just before the first position of the stream's oldest partition."""
     numbers = [found.number for found in partitions.attached(stream)]
     return max(0, min(numbers, default=0) * size - 1)
 
 
 def stored(pairs: Sequence[tuple[str, str]]) -> dict[tuple[str, str], GroupId]:
-    """Return where the numbers of these (stream, group) pairs stand; those that are not stored are left out."""
+    """Return the database ids of these (stream, group) pairs. Groups that are not in the database are omitted."""
     rows = sql.GROUPS.rows(streams=[stream for stream, _ in pairs], names=[name for _, name in pairs])
     return {
         (row.stream, row.name): GroupId(id=row.id, stream=row.stream_id, partition_size=row.partition_size)
@@ -91,59 +92,71 @@ def stored(pairs: Sequence[tuple[str, str]]) -> dict[tuple[str, str], GroupId]:
 
 
 def find(stream: str, group: str) -> GroupId:
-    """Return where the numbers of a group stand, or raise StreamDoesNotExist."""
+    """Return the database ids of a group, or raise StreamDoesNotExist."""
     found = stored([(stream, group)])
     if not found:
         known = ", ".join(sorted(consumer.name for consumer in consumers.values() if consumer.stream == stream))
         raise StreamDoesNotExist(
-            f"The stream {stream!r} has no group {group!r}. A worker declares it when it starts."
-            + (f" This code has: {known}." if known else "")
+            f"The stream {stream!r} has no group {group!r}. A group is created when a worker first runs it."
+            + (f" Groups declared in this project: {known}." if known else "")
         )
     return found[stream, group]
 
 
 def probe(groups: Sequence[int], system: str) -> list[Any]:
-    """Return how these groups stand; reads only."""
+    """Return the current state of each of these groups, using one read-only statement."""
     return sql.PROBE.rows(groups=list(groups), system=system)
 
 
 def why_refused(name: str, row: Any) -> str | None:
-    """Return why the group STREAM/GROUP of a row of `probe` is not to be worked on, as a sentence; None if it is."""
+    """
+    Return why workers must not consume the group `name` ("STREAM/GROUP"), or None if they may.
+
+    `row` is the group's row from `probe()`. The first sentence of the result states the problem, and the rest the
+    remedy.
+    """
     repair = (
-        f"Stop its workers, and run `manage.py pgbus_doctor --repair-cursor {name}`: it adopts the log as it is, and never "
-        "moves the cursor."
+        f"Stop the group's workers and run `manage.py pgbus_doctor --repair-cursor {name}`. This accepts the "
+        "stream in its current state and never moves the cursor."
     )
     if row.fence != FENCE:
-        return f"its cursor was left by another version of the fence ({row.fence}, not {FENCE}). {repair}"
+        return (
+            f"the cursor was written with another version of the gap detection rule (found {row.fence}, expected "
+            f"{FENCE}). {repair}"
+        )
     if not row.same_epoch:
         return (
-            "its cursor belongs to another log: the stream was restored into this cluster, or its positions were begun "
-            f"anew (TRUNCATE RESTART IDENTITY, ALTER SEQUENCE). {repair}"
+            "the cursor does not match the stream, because the stream was restored into this cluster or its positions"
+            f" were restarted (TRUNCATE RESTART IDENTITY, ALTER SEQUENCE). {repair}"
         )
-    if not row.may_look:  # To such a role the sequence seems never to have been used.
+    if not row.may_look:  # Without the privilege, `head` is 0, as if the stream had never been used.
         return (
-            "this role of the database may not read the sequence of its log: GRANT USAGE, SELECT ON SEQUENCE "
+            "the database role may not read the stream's sequence: GRANT USAGE, SELECT ON SEQUENCE "
             f"{log_table(row.stream_id)}_position."
         )
     if row.head < row.claimed:
         return (
-            f"it has claimed up to {row.claimed:,}, and the log has handed out {row.head:,} positions only. Rewind it to "
-            f"{row.head:,} or less."
+            f"the group has claimed up to position {row.claimed:,}, but the stream ends at position {row.head:,}. "
+            f"Rewind the group to {row.head:,} or less."
         )
     return None
 
 
 def pause(stream: str, group: str, *, by: str = "") -> bool:
     """
-    Let a group claim nothing more, and return whether it did before; raises StreamDoesNotExist.
+    Stop workers from claiming entries for a group. Return False if the group was already paused.
 
-    Locks: stream_groups.
+    Raises StreamDoesNotExist. Locks: stream_groups.
     """
     return _set_paused(stream, group, paused=True, by=by)
 
 
 def resume(stream: str, group: str, *, by: str = "") -> bool:
-    """Let a group claim again, and return whether it was paused; raises StreamDoesNotExist. Locks: stream_groups."""
+    """
+    Let workers claim entries for a paused group again. Return False if the group was not paused.
+
+    Raises StreamDoesNotExist. Locks: stream_groups.
+    """
     return _set_paused(stream, group, paused=False, by=by)
 
 
@@ -152,21 +165,28 @@ def _set_paused(stream: str, group: str, *, paused: bool, by: str) -> bool:
     if changed:
         signals.group_paused.send_robust(sender=None, stream=stream, group=group, paused=paused, by=by)
     else:
-        find(stream, group)  # it was so already, or there is no such group
+        find(stream, group)  # Raises if nothing changed because the group does not exist.
     return changed
 
 
 def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
     """
-    Let a group handle again what comes after `position`, and return how many positions that are; 0 changes nothing.
+    Make a group handle the entries after `position` again, and return how many positions the cursor moved back.
 
-    Ranges after `position` that are being handled lose their leases, so they cannot be committed; failed entries there
-    are forgotten, since they come again, but not dead letters that the log has no more. What is not done at or below goes
-    on. What was done is not undone. Waits for a retention sweep of the stream that is running. Raises ValueError for a
-    position beyond what was claimed. Locks: stream_cursors, stream_leases, stream_keys, stream_exceptions, stream_routed.
+    If the result is 0, nothing was changed. Otherwise:
+
+    - Workers lose their leases on ranges after `position`, so they cannot commit those ranges.
+    - Retry entries and dead letters after `position` are deleted, because their entries will be delivered again. A dead
+      letter is kept if retention has already removed its entry from the stream.
+    - Unfinished work at or below `position` continues.
+    - The effects of earlier handler calls are not undone.
+
+    Waits if a retention sweep of the stream is running. Raises ValueError if the group has not yet claimed `position`.
+
+    Locks: stream_cursors, stream_leases, stream_keys, stream_exceptions, stream_routed.
     """
     if isinstance(position, bool) or not isinstance(position, int) or position < 0:
-        raise ValueError(f"position is a whole number from 0, not {short_repr(position)}.")
+        raise ValueError(f"position must be an integer of 0 or more, got {short_repr(position)}.")
     found = find(stream, group)
 
     def transition() -> int:
@@ -175,8 +195,8 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
             ((claimed, _, _),) = sql.LOCK_CURSOR.tuples(group=found.id)
             if position > claimed:
                 raise ValueError(
-                    f"The group {group!r} of {stream!r} has claimed up to {claimed:,}: it is rewound to that or less, not "
-                    f"to {position:,}."
+                    f"The group {group!r} of {stream!r} has claimed up to {claimed:,}, so it cannot be rewound to "
+                    f"{position:,}. Choose a position that it has already claimed."
                 )
             if position == claimed:
                 return 0
@@ -197,11 +217,12 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
 
 def roll_forward(groups: Iterable[int] | None = None) -> int:
     """
-    Raise `committed` of these groups (None: of all) to the last position that is done with; return how many rose.
+    Advance `committed` to the position up to which all entries are finished, and return how many groups advanced.
 
-    Computed in one statement, written by another. Locks: stream_cursors (skipping).
+    `groups` holds group ids, or is None for all groups. One statement computes the positions and a second one writes
+    them (`sql.COMPUTE_COMMITTED` explains why). Locks: stream_cursors (skipping).
     """
-    rows = sql.COMPUTE_COMMITTED.rows(groups=None if groups is None else list(groups), limit=MOST)
+    rows = sql.COMPUTE_COMMITTED.rows(groups=None if groups is None else list(groups), limit=MAX_ROLL_FORWARD_GROUPS)
     if not rows:
         return 0
     return sql.RAISE_COMMITTED.count(
@@ -214,10 +235,10 @@ def roll_forward(groups: Iterable[int] | None = None) -> int:
 
 def repair(stream: str, group: str) -> tuple[int, int]:
     """
-    Let a cursor adopt the log as it is now, and return (claimed, committed), which stay as they are.
+    Make a group's cursor accept the stream in its current state, and return the unchanged (claimed, committed).
 
-    For a group that refuses to work, after its consumers were stopped; one that does not is left alone. Raises
-    StreamDoesNotExist. Locks: stream_cursors.
+    Use this when a group has halted because its cursor does not match the stream. Stop the group's workers first. A
+    group that has not halted is not changed. Raises StreamDoesNotExist. Locks: stream_cursors.
     """
     found = find(stream, group)
     rows = probe([found.id], str(sql.SESSION.row().system))
@@ -229,5 +250,5 @@ def repair(stream: str, group: str) -> tuple[int, int]:
 
 
 def new_token() -> uuid.UUID:
-    """Return the token of a claim."""
+    """Return a random token that identifies one claim."""
     return uuid.uuid4()

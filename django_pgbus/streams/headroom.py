@@ -1,4 +1,4 @@
-"""What this process knows about the room ahead in a log: whether an append may go without a savepoint."""
+"""Decide whether a stream has enough partitions ahead for an append to skip its savepoint."""
 
 from __future__ import annotations
 
@@ -7,43 +7,52 @@ from typing import Final
 
 from django_pgbus.streams import partitions
 
-# An append that finds no partition fails, and with it the transaction of its caller, unless it stands in a savepoint: two
-# round trips, and a transaction id of its own. Where this process has seen a position a fifth of a second ago, and knows
-# partitions that stay for a million more, there is no need: five million positions a second would have to be taken
-# meanwhile, a hundred times what PostgreSQL takes in.
-ENOUGH: Final = 1_000_000  # positions
-FRESH: Final = 0.2  # seconds
-LEARN: Final = 1.0  # seconds
+# An append that finds no partition fails, and aborts the caller's transaction unless it runs in a savepoint. A
+# savepoint costs two round trips and an extra transaction id. We skip it if this process saw a position within the last
+# 0.2 seconds and committed partitions cover the next million positions. To exhaust those, other processes would have to
+# append five million entries per second, about a hundred times what PostgreSQL can insert.
+MIN_HEADROOM_POSITIONS: Final = 1_000_000
+# How long a position that this process has seen counts as recent.
+POSITION_TTL_SECONDS: Final = 0.2
+# The minimum time between two catalog queries for the stream's partitions.
+CATALOG_INTERVAL_SECONDS: Final = 1.0
 
 
-class Room:
-    """The last position seen and when, and the end of the unbroken run of partitions from there that are to stay."""
+class Headroom:
+    """Tracks the last position that this process appended, and how far committed partitions reach beyond it."""
 
-    __slots__ = ("_asked_at", "_end", "_position", "_seen_at")
+    __slots__ = ("_end", "_position", "_queried_at", "_seen_at")
 
     def __init__(self) -> None:
         self._position = self._end = 0
-        self._seen_at = self._asked_at = float("-inf")
+        self._seen_at = self._queried_at = float("-inf")
 
-    def saw(self, position: int) -> None:
-        """Note a position that was handed out just now."""
+    def record_position(self, position: int) -> None:
+        """Record a position that was just issued."""
         self._position = position
         self._seen_at = time.monotonic()
 
     def is_enough(self, stream: int, size: int, entries: int) -> bool:
-        """Return whether so many entries more are certain to find their partition; may ask the catalog, once a second."""
-        now = time.monotonic()
-        if now - self._seen_at > FRESH:
-            return False
-        if self._end - self._position < ENOUGH + entries and now - self._asked_at > LEARN:
-            self._asked_at = now
-            self._end = self._learnt(stream, size)
-        return self._end - self._position >= ENOUGH + entries
+        """
+        Return whether partitions certainly exist for `entries` more entries.
 
-    def _learnt(self, stream: int, size: int) -> int:
-        # What a transaction has made that still runs, our own included, may be rolled back.
-        settled = {found.number for found in partitions.attached(stream) if found.is_settled}
+        Queries the catalog at most once a second.
+        """
+        now = time.monotonic()
+        if now - self._seen_at > POSITION_TTL_SECONDS:
+            return False
+        if (
+            self._end - self._position < MIN_HEADROOM_POSITIONS + entries
+            and now - self._queried_at > CATALOG_INTERVAL_SECONDS
+        ):
+            self._queried_at = now
+            self._end = self._find_end(stream, size)
+        return self._end - self._position >= MIN_HEADROOM_POSITIONS + entries
+
+    def _find_end(self, stream: int, size: int) -> int:
+        # Ignore partitions created by a running transaction, including our own: it may still roll back.
+        committed = {found.number for found in partitions.attached(stream) if found.is_settled}
         number = self._position // size
-        while number in settled:
+        while number in committed:
             number += 1
         return number * size

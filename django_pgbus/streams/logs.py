@@ -1,8 +1,9 @@
 """
-Logs: the tables in which the entries of streams stand.
+Create, find, check and drop logs. A log is the table that stores the entries of one stream.
 
-A log is `pgbus_stream_<id>`, partitioned by position, with a sequence of its own; the row of the stream tells its id. They
-are made together, in one transaction. What the proof of docs/architecture/streams.md needs of a log, `faults` checks.
+The table is named `pgbus_stream_<id>`, after the id of the stream's row in pgbus_streams. It is partitioned by position
+and has its own sequence. The row, the table and the sequence are created in one transaction. `faults()` checks the
+properties of the table that the proof in docs/architecture/streams.md depends on.
 """
 
 from __future__ import annotations
@@ -23,33 +24,39 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions, retention_lock
-from django_pgbus.streams.headroom import Room
+from django_pgbus.streams.headroom import Headroom
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.partitions import run
 
 PARTITION_SIZE: Final = 10_000_000  # positions
-REMEMBERED: Final = 5.0  # seconds
-# Others may write too. A time that Python has no datetime for would stop each group that comes to it.
-READABLE: Final = "pgbus_appended_at_is_a_datetime"
+# How long find() caches its result.
+CACHE_SECONDS: Final = 5.0
+# The constraint that keeps `appended_at` within the range of Python's datetime. Other programs may insert entries too,
+# and an out-of-range timestamp would stop every group that reads it.
+TIMESTAMP_CONSTRAINT: Final = "pgbus_appended_at_is_a_datetime"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Log:
-    """Where the entries of a stream stand, and what this process knows about the room there."""
+    """Identifies the table of a stream, and tracks how far its partitions reach beyond the last append."""
 
     id: int
     name: str
     partition_size: int
-    room: Room = field(default_factory=Room, compare=False)
+    headroom: Headroom = field(default_factory=Headroom, compare=False)
 
 
-# By alias and name, with the time at which to ask again: the row of a stream can be deleted, and its table stay. The id
-# of a log is never given to another one.
+# Maps (database alias, stream name) to the log and the time at which the cached value expires. Values expire because a
+# stream's row can be deleted while its table remains. An id is never reused for another stream.
 _known: dict[tuple[str, str], tuple[Log, float]] = {}
 
 
 def find(name: str) -> Log:
-    """Return the log of a stream, remembered for a while if it is certain to stay; raises StreamDoesNotExist."""
+    """
+    Return the log of a stream, or raise StreamDoesNotExist.
+
+    The result is cached for a few seconds, unless the current transaction created the stream.
+    """
     key = (database(), name)
     log, until = _known.get(key, (None, 0.0))
     if log is not None and time.monotonic() < until:
@@ -61,12 +68,12 @@ def find(name: str) -> Log:
     if log is None or log.id != row.id:
         log = Log(id=row.id, name=name, partition_size=row.partition_size)
     if row.is_settled:
-        _known[key] = (log, time.monotonic() + REMEMBERED)
+        _known[key] = (log, time.monotonic() + CACHE_SECONDS)
     return log
 
 
 def forget(name: str | None = None) -> None:
-    """Forget what is remembered of a stream, or of all."""
+    """Remove one stream from the cache of find(), or all streams if `name` is None."""
     if name is None:
         _known.clear()
     else:
@@ -74,21 +81,21 @@ def forget(name: str | None = None) -> None:
 
 
 def does_not_exist(name: str) -> StreamDoesNotExist:
-    """Return the error that says what to do."""
+    """Return the error for a missing stream, with instructions for creating it."""
     return StreamDoesNotExist(
-        f'There is no stream {name!r} in the database {database()!r}. Write `{_variable(name)} = Stream("{name}")` in a '
-        "module `streams.py` or `handlers.py` of an installed app and run migrate, or call its ensure()."
+        f'There is no stream {name!r} in the database {database()!r}. Add `{_variable_name(name)} = Stream("{name}")` to '
+        "`streams.py` or `handlers.py` in an installed app and run migrate, or call the stream's ensure() method."
     )
 
 
-def _variable(name: str) -> str:
+def _variable_name(name: str) -> str:
     plain = "".join(character if character.isalnum() else "_" for character in name).strip("_").lower()
     return plain if plain.isidentifier() else "log"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
-    """A stream as it is to be made."""
+class StreamSpec:
+    """The name and options of a stream to be created."""
 
     name: str
     retention: timedelta | None = None
@@ -97,10 +104,10 @@ class Wanted:
 
 def ensure(name: str, *, retention: timedelta | None = None, partition_size: int = PARTITION_SIZE) -> bool:
     """
-    Make a stream, its log and the first partitions unless they are there, and return whether anything was missing.
+    Create a stream's row, table and first partitions if they are missing, and return whether anything was created.
 
-    Two that do it at once wait for each other, and one of them returns False. Runs in the caller's transaction, if there
-    is one: rolled back, nothing was made. Locks: streams, if the row is there and its log is not.
+    If two processes call this at once, one waits for the other and returns False. Runs in the caller's transaction if
+    there is one, so a rollback undoes it. Locks: streams, if the row exists but the table does not.
     """
     found = logs_sql.FIND.row(name=name)
     if found is not None and found.has_log:
@@ -128,7 +135,11 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
 
 
 def set_retention(name: str, retention: timedelta | None) -> bool:
-    """Set how long the entries of a stream are kept (None: for ever); return whether that is new. Locks: streams."""
+    """
+    Set how long a stream keeps its entries (None means forever), and return whether the value changed.
+
+    Locks: streams.
+    """
     changed = bool(retrying(lambda: logs_sql.SET_RETENTION.count(name=name, retention=retention)))
     if changed and (found := logs_sql.FIND.row(name=name)) is not None:
         retention_lock.keep_entries(found.id)
@@ -136,27 +147,28 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
 
 
 def drop(stream: int) -> None:
-    """Drop the log of a stream with all its entries; the row of the stream is the caller's."""
+    """Drop the table of a stream with all its entries. The caller is responsible for the row in pgbus_streams."""
     detached = [row.number for row in logs_sql.DETACHED.rows(log=log_table(stream))]
     _drop([log_table(stream), *(partitions.partition(stream, number) for number in detached)])
 
 
-def drop_left_behind(wanted: Iterable[Wanted] = ()) -> int:
+def drop_left_behind(wanted: Iterable[StreamSpec] = ()) -> int:
     """
-    Drop the tables of logs whose stream is not there any more, and return how many tables.
+    Drop the stream tables that no longer have a row in pgbus_streams, and return how many were dropped.
 
-    One that was never used and is as one of `wanted` is to be becomes its log again: tests flush often, and making tables
-    is slow.
+    A table that was never used, and whose stream name and partition size match an item of `wanted`, is reused for that
+    stream instead. Tests flush the database often, and creating tables is slow.
     """
     rows = logs_sql.LEFT_BEHIND.rows()
     if not rows:
         return 0
     by_comment = {_comment(stream.name, stream.partition_size): stream for stream in wanted}
     with transaction.atomic(using=database()):
-        tables = [row.table_name for row in rows if not _serves_again(row, by_comment.pop(row.comment, None))]
+        tables = [row.table_name for row in rows if not _reuse_table(row, by_comment.pop(row.comment, None))]
         if tables:
             _drop(tables)
-        # `flush` restarts the ids. Another process may remember one, and must not find another stream's log under it.
+        # `flush` restarts the id sequence. Skip the old ids: another process may have cached one, and would then use
+        # the table of a different stream.
         advance(logs_sql.ID_SEQUENCE.row().name, max(row.stream for row in rows))
     forget()
     return len(tables)
@@ -164,9 +176,10 @@ def drop_left_behind(wanted: Iterable[Wanted] = ()) -> int:
 
 def faults(stream: int | None = None) -> dict[str, list[str]]:
     """
-    Return what is wrong with the log of a stream, or of all streams: sentences by the stream's name, none of a sound one.
+    Check the table, sequence and triggers of one stream, or of all streams if `stream` is None.
 
-    Each of these lets groups pass an entry, or keeps entries from being appended.
+    Return a list of problem descriptions for each stream name. Healthy streams are omitted. Each problem can make
+    groups skip entries or make appends fail.
     """
     return {row.name: found for row in logs_sql.FAULTS.rows(stream=stream) if (found := list(_faults(row)))}
 
@@ -179,15 +192,19 @@ def _faults(row: Any) -> Iterable[str]:
     if row.cache is None:
         yield f"The sequence {table}_position is missing."
     elif row.cache != 1:
-        yield f"The sequence {table}_position has CACHE {row.cache}: sessions would keep low positions and use them later."
+        yield (
+            f"The sequence {table}_position has CACHE {row.cache}, but must have CACHE 1. Sessions could reserve low "
+            "positions and use them later, and groups would skip those entries."
+        )
     if row.increment not in {None, 1}:
-        yield f"The sequence {table}_position has INCREMENT {row.increment}: groups count on 1."
+        yield f"The sequence {table}_position has INCREMENT {row.increment}, but must have INCREMENT 1."
     if row.cycle:
-        yield f"The sequence {table}_position has CYCLE: it would begin anew."
+        yield f"The sequence {table}_position has CYCLE, so it could issue positions twice. Set NO CYCLE."
     for name in row.unwatched:
         yield (
-            f"The table {name} lacks the trigger {partitions.TRIGGER} (BEFORE INSERT, FOR EACH STATEMENT, ENABLE ALWAYS): "
-            "writers would take positions before their transaction ids."
+            f"The table {name} lacks the trigger {partitions.TRIGGER} (BEFORE INSERT, FOR EACH STATEMENT, ENABLE "
+            "ALWAYS). Without it, a writer could get a position before its transaction id, and groups could skip its "
+            "entry."
         )
 
 
@@ -201,9 +218,9 @@ def _create(stream: int, name: str, size: int) -> None:
 
 
 def _create_table(stream: int, name: str, size: int) -> None:
-    """Create the table of a log as its owner. The function pgbus_create_log must create the same."""
+    """Create a stream's table, as the role that owns it. Keep this in sync with the SQL function pgbus_create_log."""
     table = log_table(stream)
-    # What has this id and no row is of nobody: left behind by `flush`, which starts the ids anew.
+    # An existing table with this id is an orphan: `flush` restarts the ids but does not drop the tables.
     drop(stream)
     comment = sql.SQL("COMMENT ON TABLE {} IS {}").format(sql.Identifier(table), sql.Literal(_comment(name, size)))
     run(
@@ -215,7 +232,7 @@ def _create_table(stream: int, name: str, size: int) -> None:
                 appended_at timestamptz NOT NULL DEFAULT statement_timestamp(),
                 payload json NOT NULL,
                 PRIMARY KEY (position),
-                CONSTRAINT {READABLE} CHECK (
+                CONSTRAINT {TIMESTAMP_CONSTRAINT} CHECK (
                     isfinite(appended_at)
                     AND appended_at >= '0001-01-02 00:00+00' AND appended_at < '9999-12-31 00:00+00'
                 )
@@ -228,8 +245,8 @@ def _create_table(stream: int, name: str, size: int) -> None:
     )
 
 
-def _serves_again(row: Any, wanted: Wanted | None) -> bool:
-    """Enter a stream for a log that was left behind, and return whether that could be."""
+def _reuse_table(row: Any, wanted: StreamSpec | None) -> bool:
+    """Reuse an orphaned table for the `wanted` stream if the table was never used. Return whether it was reused."""
     if wanted is None or not logs_sql.IS_UNUSED.of(row.stream).row().is_unused:
         return False
     return bool(logs_sql.ENTER_AGAIN.count(id=row.stream, **asdict(wanted)))
@@ -240,7 +257,7 @@ def _comment(name: str, size: int) -> str:
 
 
 def _drop(tables: Iterable[str]) -> None:
-    """Drop tables of logs, together: the defaults of what is detached depend on the sequence of its log."""
+    """Drop stream tables in one statement, because the defaults of detached partitions depend on the parent's sequence."""
     run([f"DROP TABLE IF EXISTS {', '.join(tables)}"])
 
 

@@ -1,8 +1,8 @@
 """
-The statements about streams and their logs, with the rows each locks; those of groups stand in `sql.py`.
+The SQL statements for streams and their tables. The statements for consumer groups are in `sql/`.
 
-Who waits for whom: appending and reading wait for nobody. Whoever makes or drops partitions holds the row of the stream:
-sweeps skip one that is held, an append that finds no partition waits for whoever is making it.
+Appends and reads take no row locks. A transaction that creates or drops partitions locks the stream's row in
+pgbus_streams. Sweeps skip a stream whose row is locked. An append that finds no partition waits for that lock.
 """
 
 from django_pgbus.postgres import Statement
@@ -10,7 +10,8 @@ from django_pgbus.streams.log_statement import LogStatement
 
 # --- streams --------------------------------------------------------------------------------------------
 
-# A row that this very transaction has made is not settled: it may be rolled back, so nobody may remember its id.
+# `is_settled` is false if the current transaction created the row. It may still roll back, so the id must not be
+# cached.
 FIND = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.created_at < transaction_timestamp() AS is_settled,
@@ -19,7 +20,8 @@ FIND = Statement(
     WHERE log.name = %(name)s::text
     """
 )
-# Waits for whoever is entering the same name, and returns no row if that was committed.
+# Inserts a stream. If another transaction is inserting the same name, this waits, and returns no row if that one
+# commits.
 ENTER = Statement(
     sql="""
     INSERT INTO pgbus_streams (name, partition_size, retention)
@@ -37,7 +39,7 @@ SET_RETENTION = Statement(
     """,
     locks=("streams",),
 )
-# Not FOR UPDATE: groups that are declared meanwhile refer to the row, and need not wait.
+# Locks a stream's row. FOR UPDATE would also block the foreign key check of a group that is being declared.
 HOLD = Statement(
     sql="""
     SELECT log.id, log.name
@@ -48,7 +50,7 @@ HOLD = Statement(
     """,
     locks=("streams",),
 )
-# How long this session waits for a lock, where there is no transaction; returns what it was before.
+# Sets lock_timeout for the session and returns the previous value. For statements that run outside a transaction.
 SET_PATIENCE = Statement(
     sql="""
     WITH before AS MATERIALIZED (
@@ -69,11 +71,12 @@ HOLD_IF_FREE = Statement(
     locks=("streams",),
 )
 
-# --- tables of logs ----------------------------------------------------------------------------------------
+# --- stream tables and partitions ---------------------------------------------------------------------------
 
-# A partition is not settled, and may be rolled back, if its catalog row is not older than the oldest running transaction.
-# xmin has 32 bits, so the snapshot's xid8 is cast to xid, which drops the epoch. The age of a row wraps to a large
-# negative number after 2^31 transactions; only a small negative age belongs to a subtransaction of ours.
+# Lists the partitions of a stream. `is_settled` is true if the partition's catalog row is older than the oldest running
+# transaction, which means that its creation cannot be rolled back.
+# The row's xmin has 32 bits, so the snapshot's xid8 is cast to xid, which drops the epoch. After 2^31 transactions the
+# age of a row wraps to a large negative number. Only a small negative age indicates one of our own subtransactions.
 PARTITIONS = Statement(
     sql="""
     SELECT substring(child.relname FROM '[0-9]+$')::bigint AS number, inherited.inhdetachpending AS is_pending,
@@ -85,14 +88,15 @@ PARTITIONS = Statement(
     ORDER BY number
     """
 )
-# These functions look at the catalog as it is now, not as it was when a REPEATABLE READ transaction began.
+# These functions see the current catalog, even in a REPEATABLE READ transaction that began earlier.
 IS_ATTACHED = Statement(
     sql="""
     SELECT to_regclass(%(table)s::text) IS NOT NULL AS is_there,
            pg_partition_root(to_regclass(%(table)s::text)) IS NOT NULL AS is_attached
     """
 )
-# Whether this role must change the table through the SECURITY DEFINER functions: it is not its owner, and theirs is.
+# Whether the current role must use the SECURITY DEFINER functions to alter the table. That is the case if the table
+# belongs to the owner of those functions, and the current role lacks that owner's privileges.
 NEEDS_FUNCTIONS = Statement(
     sql="""
     SELECT EXISTS (
@@ -108,7 +112,7 @@ CREATE_LOG = Statement(sql="SELECT pgbus_create_log(%(stream)s::bigint)")
 ATTACH_PARTITION = Statement(sql="SELECT pgbus_attach_partition(%(stream)s::bigint, %(number)s::bigint)")
 DETACH_PARTITION = Statement(sql="SELECT pgbus_detach_partition(%(stream)s::bigint, %(number)s::bigint)")
 DROP_PARTITION = Statement(sql="SELECT pgbus_drop_partition(%(stream)s::bigint, %(number)s::bigint)")
-# Partitions that were detached, and not dropped any more.
+# Partitions that have been detached but not yet dropped.
 DETACHED = Statement(
     sql="""
     SELECT substring(detached.relname FROM '[0-9]+$')::bigint AS number
@@ -120,8 +124,9 @@ DETACHED = Statement(
     ORDER BY number
     """
 )
-# Tables of logs whose stream is not there any more: what `flush` leaves behind, since it knows models only. Both are read
-# in one snapshot, and made in one transaction. Partitions that are attached go with their log.
+# Stream tables without a row in pgbus_streams. `flush` leaves these behind, because it only knows the tables of models.
+# A stream that is being created cannot match: its row and table are committed together and read here in one snapshot.
+# Attached partitions are not listed, because they are dropped with their parent.
 LEFT_BEHIND = Statement(
     sql="""
     SELECT left_behind.relname AS table_name, substring(left_behind.relname FROM '^pgbus_stream_([0-9]+)')::bigint AS stream,
@@ -152,7 +157,8 @@ ENTER_AGAIN = Statement(
     """
 )
 ID_SEQUENCE = Statement(sql="SELECT pg_get_serial_sequence('pgbus_streams', 'id')::regclass::text AS name")
-# What the proof of docs/architecture/streams.md rests on. A trigger of type 6: before INSERT, for each statement.
+# Reads the sequence options and triggers that the proof in docs/architecture/streams.md depends on. Trigger type 6
+# means BEFORE INSERT, FOR EACH STATEMENT.
 FAULTS = Statement(
     sql="""
     SELECT log.id, log.name, log.parent IS NULL AS is_missing,
@@ -192,7 +198,7 @@ APPEND = LogStatement(
     RETURNING position
     """
 )
-# The sequence gives positions in the order of the rows, which is that of the payloads.
+# Rows are inserted in the order of the payloads, so their positions follow the same order.
 APPEND_MANY = LogStatement(
     sql="""
     INSERT INTO pgbus_stream_0 (payload)
@@ -211,7 +217,8 @@ READ = LogStatement(
     LIMIT %(limit)s::int
     """
 )
-# The last position that was handed out; NULL for a sequence that was never used, whose own `last_value` is 1 too.
+# The last position that the sequence has issued, or 0 if it was never used. The sequence's `last_value` column would
+# not work here: it is 1 both before and after the first position is issued.
 HEAD = LogStatement(
     sql="""
     SELECT coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head
@@ -251,7 +258,8 @@ OLDEST_AGE = LogStatement(
 
 # --- retention ---------------------------------------------------------------------------------------------
 
-# Both sweeps skip a log that this role has no grants on, so that it does not stop them for the other logs.
+# AHEAD and RETAINED skip streams whose sequence the current role may not read, so that a missing grant on one stream
+# does not stop the sweeps for the others.
 AHEAD = Statement(
     sql="""
     SELECT log.id, log.partition_size,
@@ -268,7 +276,9 @@ AHEAD = Statement(
     ORDER BY log.id
     """
 )
-# `handled` is how far all groups are; NULL where none is asked. A group without a cursor has not begun.
+# Lists the streams that have a retention. `handled` is the lowest `committed` position of the stream's groups, where a
+# group without a cursor counts as 0. It is NULL if the stream has no groups, or if retention may drop unhandled
+# entries.
 RETAINED = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.retention,
@@ -300,8 +310,8 @@ TRY_RETENTION_SESSION_LOCK = Statement(
 RELEASE_RETENTION_SESSION_LOCK = Statement(
     sql="SELECT pg_advisory_unlock(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )
-# By the last entry of a partition. An empty one is as old as what comes after it, and if nothing does, nobody knows:
-# a transaction that is not committed may have its entries there.
+# Whether the newest entry of a partition is older than the retention. For an empty partition, the first entry after it
+# decides. If there is none, the result is NULL, because an uncommitted transaction may have entries in the partition.
 IS_PAST = LogStatement(
     sql="""
     SELECT coalesce(
@@ -322,7 +332,8 @@ IS_PAST = LogStatement(
     ) < statement_timestamp() - %(retention)s::interval AS is_past
     """
 )
-# The age is asked of the first entries only: else a log with none that is old enough would be read to its end.
+# Deletes expired entries. Only the first `limit` entries are tested for their age. Otherwise a stream without expired
+# entries would be scanned to its end.
 TRIM = LogStatement(
     sql="""
     DELETE FROM pgbus_stream_0

@@ -1,4 +1,4 @@
-"""The tables beside the logs; their promise stands in `streams/__init__.py`. Each log is a table of its own (`logs.py`)."""
+"""Models for streams, consumer groups and their progress. The entries themselves are in one table per stream (`logs.py`)."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ class TransactionId(models.PositiveBigIntegerField[Any, Any] if TYPE_CHECKING el
         """Return no constraint: an `xid8` is never negative."""
 
     def from_db_value(self, value: Any, expression: Any, connection: Any) -> int | None:
-        """Return the number; psycopg leaves an `xid8` as text."""
+        """Convert the value to an integer, because psycopg returns an `xid8` as a string."""
         return None if value is None else int(value)
 
 
 class StreamLog(models.Model):
-    """One stream. Its entries stand in `pgbus_stream_<id>`, which `streams/logs.py` makes and partitions."""
+    """One stream. Its entries are stored in the table `pgbus_stream_<id>`, which `streams/logs.py` creates."""
 
     id = models.BigAutoField(primary_key=True)
     name = models.CharField(_("stream"), max_length=100, unique=True)
-    # Positions of one partition; entries are never moved, so it never changes.
+    # The number of positions in each partition. It never changes, because entries are never moved.
     partition_size = models.BigIntegerField(_("partition size"))
     retention = models.DurationField(_("kept for"), null=True)
-    # A person's decision, not the code's: retention may drop what a group has not handled.
+    # If true, retention may drop entries that a group has not handled. An operator sets this, not the code.
     drops_unhandled = models.BooleanField(_("drops what is not handled"), db_default=False)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
 
@@ -55,7 +55,7 @@ class StreamLog(models.Model):
 
 
 class ConsumerGroup(models.Model):
-    """Who reads a stream, as a worker declared it from its code."""
+    """A named reader of a stream. Workers create and update this row from the `@consume` declaration."""
 
     id = models.BigAutoField(primary_key=True)
     stream = models.ForeignKey(StreamLog, models.CASCADE, related_name="groups", verbose_name=_("stream"))
@@ -80,11 +80,14 @@ class ConsumerGroup(models.Model):
 
 class Cursor(models.Model):
     """
-    How far a group is.
+    The progress of a consumer group through its stream.
 
-    Positions up to `committed` are done, those up to `claimed` are leased, failed or done. `settled_head` was proven once,
-    `pending_head` will be when everything older than `pending_xid` has ended. All of it holds in the log it was
-    seen in only: that is the `epoch`.
+    - `committed`: all entries up to this position are finished.
+    - `claimed`: all entries up to this position are leased, waiting for a retry, or finished.
+    - `settled_head`: all positions up to this one are final, which means that no new entry can appear among them.
+    - `pending_head`: positions up to this one are final once all transactions older than `pending_xid` have ended.
+    - `fence`: the version of the rule that decides which positions are final.
+    - `epoch`: identifies the cluster and the sequence for which these values are valid.
     """
 
     group = models.OneToOneField(ConsumerGroup, models.CASCADE, primary_key=True, related_name="cursor")
@@ -106,10 +109,11 @@ class Cursor(models.Model):
 
 
 class RangeLease(models.Model):
-    """A range (low, high] of entries, and who handles it until when."""
+    """One worker's lease on the entries at positions (low, high]. The lease expires at `until`."""
 
     id = models.BigAutoField(primary_key=True)
-    token = models.UUIDField(unique=True)  # made by the worker: a claim whose answer was lost is found again by it
+    # The worker generates the token, so it can look the lease up if the reply to its claim is lost.
+    token = models.UUIDField(unique=True)
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, related_name="leases")
     low = models.BigIntegerField(_("after"))
     high = models.BigIntegerField(_("to"))
@@ -129,7 +133,7 @@ class RangeLease(models.Model):
 
 
 class KeyLease(models.Model):
-    """A key that entries of an open range have: later entries of it wait."""
+    """A key that occurs in a leased range. Later entries with the same key wait until that range ends."""
 
     id = models.BigAutoField(primary_key=True)
     lease = models.ForeignKey(RangeLease, models.CASCADE, related_name="keys")
@@ -146,7 +150,7 @@ class KeyLease(models.Model):
 
 
 class EntryException(models.Model):
-    """An entry that needs care of its own: it failed, or waits for one of its key that did."""
+    """A retry entry: a stream entry that is tracked individually because it failed or waits for an entry with its key."""
 
     class Status(models.TextChoices):
         READY = "ready", _("waits")
@@ -159,19 +163,21 @@ class EntryException(models.Model):
     status = models.CharField(_("status"), max_length=10, choices=Status, db_default=Status.READY)
     attempts = models.IntegerField(_("attempts"), db_default=0)
     due_at = models.DateTimeField(_("due at"), db_default=ClockTimestamp())
-    key = models.TextField(_("key"), null=True)  # noqa: DJ001  (an entry without a key waits for none)
+    key = models.TextField(_("key"), null=True)  # noqa: DJ001  (NULL means that the entry has no key)
     token = models.UUIDField(null=True)
     until = models.DateTimeField(_("leased until"), null=True)
     exception = models.TextField(_("exception"), db_default="")
     traceback = models.TextField(_("traceback"), db_default="")
     failed_at = models.DateTimeField(_("failed at"), null=True)
     created_at = models.DateTimeField(_("since"), db_default=ClockTimestamp())
-    # Copied when the entry becomes a dead letter: from then on it keeps nothing of the log.
+    # Copied from the stream when the entry becomes a dead letter, so that retention may drop the original.
     payload = JsonDocument(_("payload"), null=True)
     appended_at = models.DateTimeField(_("appended at"), null=True)
-    # It was among several when their process ended, and may be why: it is tried by itself.
+    # True if the entry was being handled with others when the process crashed. It may be the cause, so it is retried in
+    # isolation.
     suspect = models.BooleanField(db_default=False)
-    # Of one that was redriven: how far the group had claimed by then. Ranges below may be at its key without knowing of it.
+    # For a redriven entry, the group's `claimed` position when the entry was first claimed after the redrive. Ranges
+    # below that position may be handling the same key without having seen this row, so the entry waits for them.
     redriven_behind = models.BigIntegerField(null=True)
 
     class Meta:
@@ -182,7 +188,7 @@ class EntryException(models.Model):
         constraints = [models.UniqueConstraint(fields=["group", "position"], name="pgbus_stream_exceptions_once")]
         indexes = [
             models.Index(fields=["group", "status", "due_at"], name="pgbus_stream_exceptions_due"),
-            # Those that are not done with: dead letters may be many.
+            # Indexes only unfinished entries, because there may be many dead letters.
             models.Index(
                 fields=["group", "position"],
                 name="pgbus_stream_exceptions_open",
@@ -200,7 +206,7 @@ class EntryException(models.Model):
 
 
 class RoutedEntry(models.Model):
-    """An entry above the mark of a group that has been routed already; forgotten when the mark passes it."""
+    """Records that an entry above the group's cursor has been routed to a queue. Deleted once the cursor passes it."""
 
     pk = models.CompositePrimaryKey("group", "position")
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, db_index=False, related_name="+")

@@ -1,12 +1,14 @@
 """
-Partitions of a log: made ahead, so that an append finds its own, and dropped whole once retention is past them.
+Create the partitions of a stream's table before appends need them, and drop them when their retention has passed.
 
-Partition k of a stream holds the positions from k * size up to, but not including, (k + 1) * size. It is made as a table of
-its own and attached in one transaction: that waits for nobody who reads or appends, and leaves nothing half made. It is
-dropped in two steps, detached first, since dropping it where it is would stop every append; what a crash leaves
-between them is found by the next sweep.
+Partition k holds the positions from k * size up to, but not including, (k + 1) * size. A partition is created as a
+standalone table and attached in the same transaction. This does not wait for readers or appends, and a crash leaves
+nothing half created.
 
-A role that does not own the log does all this through SECURITY DEFINER functions, which a migration creates.
+Dropping an attached partition would block every append, so a partition is detached first and then dropped. If the
+process crashes between the two steps, the next sweep drops the detached table.
+
+A role that does not own the table does all this through SECURITY DEFINER functions, which a migration creates.
 """
 
 from __future__ import annotations
@@ -26,16 +28,19 @@ from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import logs_sql, retention_lock
 from django_pgbus.streams.log_statement import log_table
 
-AHEAD: Final = 2  # partitions above the one that holds the head
-AT_ONCE: Final = 20  # partitions dropped by one call
+# How many partitions are created beyond the one that holds the stream's last position.
+AHEAD: Final = 2
+# The most partitions that one call of drop_before() drops.
+MAX_DROPS_PER_CALL: Final = 20
 PATIENCE: Final = "2s"
-# While a detach waits for those who use the log it holds nothing; when it is finished later, it waits for old snapshots and
-# holds what an append needs to make a partition.
-LITTLE_PATIENCE: Final = "100ms"
-# Somebody else has the log locked, is detaching a partition of it, or has just done so.
-BUSY: Final = frozenset({"55P03", "55000", "40P01", "42P01"})
+# The lock timeout for statements that block appends while they wait. A concurrent detach blocks nothing while it waits
+# for other transactions. But DETACH ... FINALIZE waits for old snapshots while it holds a lock that an append needs to
+# create a partition.
+SHORT_LOCK_TIMEOUT: Final = "100ms"
+# SQLSTATEs that mean another session has locked the table, is detaching one of its partitions, or has just done so.
+BUSY_SQLSTATES: Final = frozenset({"55P03", "55000", "40P01", "42P01"})
 
-TRIGGER: Final = "pgbus_take_transaction_id"  # its function stands in the migration
+TRIGGER: Final = "pgbus_take_transaction_id"  # A migration creates the trigger's function.
 
 
 def partition(stream: int, number: int) -> str:
@@ -44,7 +49,11 @@ def partition(stream: int, number: int) -> str:
 
 
 def watched(table: str) -> tuple[str, str]:
-    """Return the statements that make every writer take its transaction id before its position; see docs/architecture/."""
+    """
+    Return the SQL for the trigger that makes every insert take its transaction id before its position.
+
+    Gap detection depends on that order. See docs/architecture/streams.md.
+    """
     return (
         f"CREATE OR REPLACE TRIGGER {TRIGGER} BEFORE INSERT ON {table} FOR EACH STATEMENT EXECUTE FUNCTION {TRIGGER}()",
         f"ALTER TABLE {table} ENABLE ALWAYS TRIGGER {TRIGGER}",
@@ -52,7 +61,7 @@ def watched(table: str) -> tuple[str, str]:
 
 
 def run(statements: Iterable[str]) -> None:
-    """Run statements that define tables, one by one."""
+    """Execute DDL statements one after another."""
     with connections[database()].cursor() as cursor:
         for statement in statements:
             cursor.execute(statement)
@@ -64,71 +73,75 @@ def needs_functions(table: str) -> bool:
 
 
 def is_alone() -> bool:
-    """Return whether each statement is a transaction of its own on this connection."""
+    """Return whether the connection is in autocommit mode and outside any atomic() block."""
     connection = connections[database()]
     return not connection.in_atomic_block and connection.get_autocommit()
 
 
-# --- making ---------------------------------------------------------------------------------------------
+# --- creating -----------------------------------------------------------------------------------------------
 
 
 def make_ahead(stream: int, size: int) -> int:
     """
-    Make the partition that holds the head of a log, and the next two; return how many were missing.
+    Create the partition for the stream's next position and the two after it. Return how many were missing.
 
-    A log that somebody is working on is left to them. Locks: streams (skipping).
+    Does nothing if another transaction has locked the stream's row. Locks: streams (skipping).
     """
 
     def transition() -> int:
-        alone = is_alone()
+        autocommit = is_alone()
         with transaction.atomic(using=database()):
-            if alone:
+            if autocommit:
                 wait_at_most(PATIENCE)
-            return _make(logs_sql.HOLD_IF_FREE.row(stream=stream), size, 0)
+            return _create_missing(logs_sql.HOLD_IF_FREE.row(stream=stream), size, 0)
 
     return retrying(transition)
 
 
 def make_room(stream: int, size: int, entries: int = 1) -> int:
     """
-    Make the partitions for so many entries more; return how many were missing.
+    Create the partitions needed to append `entries` more entries, and return how many were missing.
 
-    In the caller's transaction, if there is one: it holds the row of the stream from then on, and others that find no
-    partition either wait until it ends. They would have nowhere to go. Locks: streams.
+    Runs in the caller's transaction if there is one. The stream's row then stays locked until that transaction ends.
+    Other appends that find no partition wait for it, since they need the same partitions. Locks: streams.
     """
-    there = {found.number for found in attached(stream)}
-    if there.issuperset(_wanted(stream, size, entries)):
+    existing = {found.number for found in attached(stream)}
+    if existing.issuperset(_needed_numbers(stream, size, entries)):
         return 0
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            return _make(logs_sql.HOLD.row(stream=stream), size, entries)
+            return _create_missing(logs_sql.HOLD.row(stream=stream), size, entries)
 
     return retrying(transition)
 
 
-def _wanted(stream: int, size: int, entries: int) -> range:
-    """Return the numbers of the partitions for so many entries after the head, and for some more."""
+def _needed_numbers(stream: int, size: int, entries: int) -> range:
+    """Return the numbers of the partitions needed for `entries` more entries, plus the spare ones after them."""
     head = logs_sql.HEAD.of(stream).tuples()[0][0]
     return range((head + 1) // size, (head + entries) // size + AHEAD + 1)
 
 
-def _make(held: Any, size: int, entries: int) -> int:
-    """Make what is missing of a log whose row is held, for so many entries and then some; none if it is not."""
-    if held is None:
+def _create_missing(locked_row: Any, size: int, entries: int) -> int:
+    """
+    Create the missing partitions for `entries` more entries, plus the spare ones, and return how many.
+
+    `held` is the stream's locked row. If it is None, the lock was not acquired and nothing is created.
+    """
+    if locked_row is None:
         return 0
-    made = sum([attach(held.id, size, number) for number in _wanted(held.id, size, entries)])
+    made = sum([attach(locked_row.id, size, number) for number in _needed_numbers(locked_row.id, size, entries)])
     if made:
-        signals.partitions_made.send_robust(sender=None, stream=held.name, count=made)
+        signals.partitions_made.send_robust(sender=None, stream=locked_row.name, count=made)
     return made
 
 
 def attach(stream: int, size: int, number: int) -> bool:
     """
-    Make one partition of a log whose row is held, and return False if it is there.
+    Create and attach one partition. Return False if it is already attached. The caller must lock the stream's row.
 
-    A table of that name that was detached is attached again, with what it holds. An empty one is not scanned for
-    what does not belong there, so that it needs no constraint to say so.
+    If a detached table of that name exists, it is attached again with its entries. A new table is empty, so it needs no
+    CHECK constraint to avoid the validation scan of ATTACH PARTITION.
     """
     name, parent = partition(stream, number), log_table(stream)
     if logs_sql.IS_ATTACHED.row(table=name).is_attached:
@@ -150,32 +163,41 @@ def attach(stream: int, size: int, number: int) -> bool:
 
 
 def attached(stream: int) -> list[Any]:
-    """Return the partitions of a log by number: `is_pending` if one is being detached, `is_settled` once it will stay."""
+    """
+    Return the attached partitions of a stream, ordered by number.
+
+    `is_pending` is true for a partition that is being detached. `is_settled` is true once its creation cannot be rolled
+    back.
+    """
     return logs_sql.PARTITIONS.rows(log=log_table(stream))
 
 
 def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     """
-    Drop the partitions all of whose positions are below `kept_from()`, twenty at most, and return how many.
+    Drop up to twenty partitions whose positions are all below `kept_from()`, and return how many were dropped.
 
-    `kept_from` is called under the retention lock, right before partitions are detached.
+    `kept_from` is called under the retention lock, right before partitions are detached. How they are detached depends
+    on the connection:
 
-    In transactions of its own: each is detached without stopping appends, which waits for those who have used the log in
-    a transaction that still runs; two seconds, then the next call goes on with it. Inside a caller's transaction it is
-    detached at once, which locks the log. Through a pooler, and for a role that does not own the log, it is detached in
-    a moment when nobody uses the log. Safe for two at once. Locks: streams (skipping).
+    - Normally with DETACH CONCURRENTLY, which does not block appends. It waits up to two seconds for running
+      transactions that have used the table. After a timeout, the next call finishes the detach.
+    - Inside the caller's transaction, with a plain DETACH, which locks the table.
+    - Through a pooler, or as a role that does not own the table, with a plain DETACH and a short lock timeout. This
+      only succeeds while no other transaction is using the table.
+
+    Two processes may call this at the same time. Locks: streams (skipping).
     """
     by_function = needs_functions(log_table(stream))
 
     def expired(found: Iterable[Any]) -> list[Any]:
-        return _few(found, kept_from() // size)
+        return _first_below(found, kept_from() // size)
 
     def detach(how: str = "") -> None:
         for found in expired(attached(stream)):
             if by_function:
                 logs_sql.DETACH_PARTITION.tuples(stream=stream, number=found.number)
             elif how:
-                with _patience(LITTLE_PATIENCE if found.is_pending else PATIENCE):
+                with _session_lock_timeout(SHORT_LOCK_TIMEOUT if found.is_pending else PATIENCE):
                     _detach(stream, found, how)
             else:
                 _detach(stream, found)
@@ -183,21 +205,21 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     try:
         if is_alone():
             # A function cannot detach concurrently, and a pooler does not keep settings or locks between transactions.
-            briefly = by_function or is_pooled(connections[database()])
-            (_detach_in_a_moment if briefly else _detach_beside_appends)(stream, detach)
+            needs_plain_detach = by_function or is_pooled(connections[database()])
+            (_detach_with_short_lock if needs_plain_detach else _detach_concurrently)(stream, detach)
     except DatabaseError as error:
-        if sqlstate(error) not in BUSY:
+        if sqlstate(error) not in BUSY_SQLSTATES:
             raise
 
     def transition() -> int:
-        alone = is_alone()
+        autocommit = is_alone()
         with transaction.atomic(using=database()):
-            if alone:
+            if autocommit:
                 wait_at_most(PATIENCE)
-            held = logs_sql.HOLD_IF_FREE.row(stream=stream)
-            if held is None:
+            locked_row = logs_sql.HOLD_IF_FREE.row(stream=stream)
+            if locked_row is None:
                 return 0
-            if not alone and retention_lock.try_for_transaction(stream):
+            if not autocommit and retention_lock.try_for_transaction(stream):
                 detach()
             numbers = [found.number for found in expired(logs_sql.DETACHED.rows(log=log_table(stream)))]
             for number in numbers:
@@ -206,22 +228,22 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
                 else:
                     run([f"DROP TABLE IF EXISTS {partition(stream, number)}"])
             if numbers:
-                signals.partitions_dropped.send_robust(sender=None, stream=held.name, count=len(numbers))
+                signals.partitions_dropped.send_robust(sender=None, stream=locked_row.name, count=len(numbers))
             return len(numbers)
 
     return retrying(transition)
 
 
-def _detach_beside_appends(stream: int, detach: Callable[..., None]) -> None:
+def _detach_concurrently(stream: int, detach: Callable[..., None]) -> None:
     with retention_lock.try_for_session(stream) as is_locked:
         if is_locked:
             detach("CONCURRENTLY")
 
 
-def _detach_in_a_moment(stream: int, detach: Callable[..., None]) -> None:
-    """Detach in one short transaction: while this waits for the log, those who append wait too."""
+def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
+    """Detach in one transaction with a short lock timeout, because appends queue up behind it while it waits."""
     with transaction.atomic(using=database()):
-        wait_at_most(LITTLE_PATIENCE)
+        wait_at_most(SHORT_LOCK_TIMEOUT)
         if logs_sql.HOLD_IF_FREE.row(stream=stream) is not None and retention_lock.try_for_transaction(stream):
             detach()
 
@@ -232,14 +254,14 @@ def _detach(stream: int, found: Any, how: str = "") -> None:
     run([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, found.number)} {way}"])
 
 
-def _few(found: Iterable[Any], below: int) -> list[Any]:
-    return [row for row in found if row.number < below][:AT_ONCE]
+def _first_below(found: Iterable[Any], below: int) -> list[Any]:
+    return [row for row in found if row.number < below][:MAX_DROPS_PER_CALL]
 
 
 @contextmanager
-def _patience(patience: str) -> Iterator[None]:
-    """Wait for a lock so long at most; for statements that cannot stand in a transaction, which would end the setting."""
-    before = logs_sql.SET_PATIENCE.row(patience=patience).patience
+def _session_lock_timeout(timeout: str) -> Iterator[None]:
+    """Set lock_timeout for the session inside this block. For statements that cannot run in a transaction."""
+    before = logs_sql.SET_PATIENCE.row(patience=timeout).patience
     try:
         yield
     finally:

@@ -1,9 +1,10 @@
 """
-The lock between retention and the changes that make it keep more: a rewind, a new group, a longer retention.
+The lock that keeps a retention sweep from removing entries that have just become needed again.
 
-A sweep takes the lock, reads what it may remove, and removes it before it releases the lock. So when such a change has
-committed, no sweep still acts on what it read earlier. It is an advisory lock because DETACH PARTITION CONCURRENTLY runs
-outside a transaction, where no row lock can be held.
+Three changes make retention keep more entries: a rewind, a new group, and a longer retention period. A sweep takes the
+lock, reads what it may remove, and removes it before it releases the lock. So once such a change has committed, no
+sweep still acts on what it read earlier. It is an advisory lock because DETACH PARTITION CONCURRENTLY runs outside a
+transaction, where no row lock can be held.
 """
 
 from __future__ import annotations
@@ -23,13 +24,17 @@ def keep_entries(stream: int) -> None:
 
 
 def try_for_transaction(stream: int) -> bool:
-    """Take the lock for a sweep until the transaction ends; return False if it is held."""
+    """Take the retention lock for a sweep until the transaction ends. Return False if another session holds it."""
     return bool(logs_sql.TRY_RETENTION_LOCK.row(stream=stream).is_locked)
 
 
 @contextmanager
 def try_for_session(stream: int) -> Iterator[bool]:
-    """Take the lock for a sweep that spans transactions; yield False if it is held. Not through a pooler."""
+    """
+    Take the retention lock for a sweep that spans several transactions. Yield False if another session holds it.
+
+    This is a session lock, so do not use it through a connection pooler.
+    """
     is_locked = bool(logs_sql.TRY_RETENTION_SESSION_LOCK.row(stream=stream).is_locked)
     try:
         yield is_locked

@@ -1,10 +1,16 @@
-"""Entries on their own: those that failed, and those that wait for one of their key that did."""
+"""
+Claim and update retry entries, the rows of pgbus_stream_exceptions.
+
+A retry entry is a stream entry that is tracked individually, because it failed or because it waits for an earlier entry
+with the same key. The waiting entries of one key are called its backlog.
+"""
 
 from __future__ import annotations
 
 import uuid
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Any
 
 from django_pgbus import signals
@@ -12,41 +18,57 @@ from django_pgbus.streams import sql
 from django_pgbus.streams.consuming.leases import Failure, GroupId, Held, Lease, Row, columns
 
 
+class RetryOutcome(StrEnum):
+    """The result of running one retry entry."""
+
+    DONE = "done"  # The handler succeeded, and the retry entry was deleted.
+    RESCHEDULED = "put off"  # The handler failed, and another attempt is scheduled.
+    DEAD = "dead"  # The entry became a dead letter.
+    WAITING = "waits"  # The handler was not called, because another entry with the same key may be running.
+    LOST = "lost"  # The worker lost its lease and stored nothing.
+    UNKNOWN = "unknown"  # The connection was lost, so the handler's transaction may or may not have committed.
+
+
 @dataclass(slots=True, kw_only=True, eq=False)
 class Alone(Lease):
-    """One entry that this process tries on its own; `attempts` counts the run that it is claimed for."""
+    """A retry entry that this process has claimed. `attempts` includes the attempt that is about to run."""
 
     id: int
     position: int
     attempts: int
     key: str | None
-    row: Row | None  # None: the log does not have it any more
+    row: Row | None  # None if retention has removed the entry from the stream.
     suspect: bool = False
-    backlog: dict[int, int] = field(default_factory=dict)  # ids by position of those that run with it, itself included
+    # Maps position to id for the entries of the same key that are handled together with this one, including itself.
+    backlog: dict[int, int] = field(default_factory=dict)
 
     @property
     def holds(self) -> list[Held]:
-        """Return what a beat renews."""
+        """Return the (id, token) pairs that the heartbeat must renew."""
         return [(id, self.token) for id in {self.id, *self.backlog.values()}]
 
     @property
     def span(self) -> tuple[int, int]:
-        """Return (low, high]: from this entry to the last one of its backlog."""
+        """Return the positions (low, high] from this entry to the last entry of its backlog."""
         return self.position - 1, max(self.backlog, default=self.position)
 
 
 def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[Alone]:
     """
-    Claim entries that are due, the first of its key only, in the order of their positions from `after` on.
+    Claim the retry entries after position `after` that are due, in position order and only the first of each key.
 
-    None of it counts as an attempt before it begins. Locks: stream_exceptions (skipping).
+    A claim does not count as an attempt. `begin()` counts it. Locks: stream_exceptions (skipping).
     """
     found = sql.CLAIM_EXCEPTIONS.tuples(group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds")
     return _read(group, token, found)
 
 
 def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[Alone]:
-    """Claim the first entry of each of these keys if it is due, and read no other. Locks: stream_exceptions (skipping)."""
+    """
+    Claim the first retry entry of each of these keys if it is due, without scanning other entries.
+
+    Locks: stream_exceptions (skipping).
+    """
     if not keys:
         return []
     found = sql.CLAIM_NEXT_OF_KEYS.tuples(group=group.id, keys=sorted(keys), token=token, lease=f"{lease} seconds")
@@ -54,11 +76,11 @@ def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease
 
 
 def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> list[Alone]:
-    alone = []
+    claimed = []
     for id, position, attempts, key, suspect in sorted(found, key=lambda row: row[1]):
         rows = sql.READ_EXCEPTION.of(group.stream).tuples(id=id, position=position)
         row = rows[0] if rows and rows[0][2] is not None else None
-        alone.append(
+        claimed.append(
             Alone(
                 group=group,
                 id=id,
@@ -70,106 +92,120 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> lis
                 suspect=suspect,
             )
         )
-    return alone
+    return claimed
 
 
-def is_its_turn(alone: Alone) -> bool:
+def is_its_turn(retry: Alone) -> bool:
     """
-    Return whether no other entry of its key may be running; False too if the lease was lost.
+    Return True if this entry may run now.
 
-    Only a redrive lets two be claimed. Locks: stream_exceptions.
+    Return False if another entry with the same key may be running, or if the lease was lost. Two entries of one key can
+    only be claimed at the same time after a redrive. Locks: stream_exceptions.
     """
-    if alone.key is None:
+    if retry.key is None:
         return True
-    return sql.IS_ITS_TURN.tuples(group=alone.group.id, id=alone.id, token=alone.token) == [(True,)]
+    return sql.IS_ITS_TURN.tuples(group=retry.group.id, id=retry.id, token=retry.token) == [(True,)]
 
 
-def gather_backlog(alone: Alone, limit: int) -> list[Row]:
+def gather_backlog(retry: Alone, limit: int) -> list[Row]:
     """
-    Hold what has only waited behind an entry too, `limit` in all at most; return all of them, or none if it is alone.
+    Also claim the entries that wait behind this one for the same key and have never been attempted.
 
-    Locks: stream_exceptions.
+    Return the rows of up to `limit` entries, including this one, or an empty list if no others were claimed. Locks:
+    stream_exceptions.
     """
-    if alone.key is None or alone.attempts > 1 or alone.suspect or limit < 2:
+    if retry.key is None or retry.attempts > 1 or retry.suspect or limit < 2:
         return []
-    found = sql.GATHER_BACKLOG.tuples(group=alone.group.id, key=alone.key, id=alone.id, token=alone.token, limit=limit)
-    alone.backlog = dict(sorted(found))
-    return sql.READ_POSITIONS.of(alone.group.stream).tuples(positions=list(alone.backlog)) if found else []
+    found = sql.GATHER_BACKLOG.tuples(group=retry.group.id, key=retry.key, id=retry.id, token=retry.token, limit=limit)
+    retry.backlog = dict(sorted(found))
+    return sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if found else []
 
 
-def end_backlog(alone: Alone, upto: int, failures: Sequence[Failure]) -> bool:
+def end_backlog(retry: Alone, upto: int, failures: Sequence[Failure]) -> bool:
     """
-    Forget what was handled of a backlog: all up to a position but for `failures`. Return False if its lease was lost.
+    Store the outcome of a backlog run: delete the retry entries up to position `upto`, except for `failures`.
 
-    Locks: stream_exceptions.
+    Entries after `upto` become ready again. Return False if the lease was lost. Locks: stream_exceptions.
     """
-    not_begun = [Failure(position=position, attempts=0, delay=0.0) for position in alone.backlog if position > upto]
-    staying = columns([*failures, *not_begun])
-    return sql.END_BACKLOG.tuples(ids=list(alone.backlog.values()), token=alone.token, **staying) != [(0,)]
+    not_begun = [Failure(position=position, attempts=0, delay=0.0) for position in retry.backlog if position > upto]
+    remaining = columns([*failures, *not_begun])
+    return sql.END_BACKLOG.tuples(ids=list(retry.backlog.values()), token=retry.token, **remaining) != [(0,)]
 
 
-def release_backlog(alone: Alone) -> None:
-    """Let wait again what is left of its own backlog, or of one that lapsed. Locks: stream_exceptions (skipping)."""
-    if alone.key is not None:
-        sql.RELEASE_BACKLOG.count(
-            group=alone.group.id, key=alone.key, ids=list(alone.backlog.values()), token=alone.token
-        )
-
-
-def release(alone: Alone) -> int:
+def release_backlog(retry: Alone) -> None:
     """
-    Let any worker claim what is still held of an entry and its backlog, and return how many entries that is.
+    Make the running entries of this entry's key ready again, if they are in its backlog or their lease has expired.
 
     Locks: stream_exceptions (skipping).
     """
-    return sql.RELEASE_EXCEPTIONS.count(ids=[id for id, _ in alone.holds], token=alone.token)
+    if retry.key is not None:
+        sql.RELEASE_BACKLOG.count(
+            group=retry.group.id, key=retry.key, ids=list(retry.backlog.values()), token=retry.token
+        )
 
 
-def begin(alone: Alone) -> bool:
+def release(retry: Alone) -> int:
     """
-    Count the attempt that begins now; return False if the lease was lost.
+    Give up the lease on an entry and its backlog so that any worker can claim them. Return how many were released.
 
-    By a statement of its own: a run that ends its process counts, and what else that process had claimed does not.
+    Locks: stream_exceptions (skipping).
+    """
+    return sql.RELEASE_EXCEPTIONS.count(ids=[id for id, _ in retry.holds], token=retry.token)
+
+
+def begin(retry: Alone) -> bool:
+    """
+    Count the attempt that is about to start. Return False if the lease was lost.
+
+    This is separate from the claim so that a crash counts against the entry that was running, but not against the other
+    entries that the process had claimed. Locks: stream_exceptions.
+    """
+    return bool(sql.EXCEPTION_BEGINS.count(id=retry.id, token=retry.token))
+
+
+def done(retry: Alone) -> bool:
+    """Delete a retry entry that was handled. Return False if the lease was lost. Locks: stream_exceptions."""
+    return bool(sql.EXCEPTION_DONE.count(id=retry.id, token=retry.token))
+
+
+def put_off(retry: Alone, delay: float, *, exception: str, traceback: str) -> bool:
+    """
+    Record a failed attempt and schedule the next one in `delay` seconds. Return False if the lease was lost.
+
     Locks: stream_exceptions.
     """
-    return bool(sql.EXCEPTION_BEGINS.count(id=alone.id, token=alone.token))
-
-
-def done(alone: Alone) -> bool:
-    """Forget an entry that was handled; return False if its lease was lost. Locks: stream_exceptions."""
-    return bool(sql.EXCEPTION_DONE.count(id=alone.id, token=alone.token))
-
-
-def put_off(alone: Alone, delay: float, *, exception: str, traceback: str) -> bool:
-    """Let it be tried again in `delay` seconds; return False if its lease was lost. Locks: stream_exceptions."""
     return bool(
         sql.EXCEPTION_FAILED.count(
-            id=alone.id, token=alone.token, delay=delay, exception=exception, traceback=traceback, uncounted=False
+            id=retry.id, token=retry.token, delay=delay, exception=exception, traceback=traceback, uncounted=False
         )
     )
 
 
-def hand_back(alone: Alone, delay: float = 0.0) -> bool:
-    """Let it be tried by another, in `delay` seconds, as if it had not been claimed. Locks: stream_exceptions."""
-    return bool(
-        sql.EXCEPTION_FAILED.count(
-            id=alone.id, token=alone.token, delay=delay, exception="", traceback="", uncounted=True
-        )
-    )
-
-
-def give_up(alone: Alone, *, exception: str, traceback: str) -> bool:
+def hand_back(retry: Alone, delay: float = 0.0) -> bool:
     """
-    Make it a dead letter, which carries a copy of its entry; return False if its lease was lost.
+    Release an unstarted entry so that any worker can claim it in `delay` seconds. No attempt is counted.
+
+    Return False if the lease was lost. Locks: stream_exceptions.
+    """
+    return bool(
+        sql.EXCEPTION_FAILED.count(
+            id=retry.id, token=retry.token, delay=delay, exception="", traceback="", uncounted=True
+        )
+    )
+
+
+def give_up(retry: Alone, *, exception: str, traceback: str) -> bool:
+    """
+    Turn a retry entry into a dead letter, with a copy of its payload. Return False if the lease was lost.
 
     Locks: stream_exceptions.
     """
     return bool(
         sql.EXCEPTION_DIED.count(
-            id=alone.id,
-            token=alone.token,
-            payload=alone.row and alone.row[2],
-            appended_at=alone.row and alone.row[1],
+            id=retry.id,
+            token=retry.token,
+            payload=retry.row and retry.row[2],
+            appended_at=retry.row and retry.row[1],
             exception=exception,
             traceback=traceback,
         )
@@ -178,9 +214,10 @@ def give_up(alone: Alone, *, exception: str, traceback: str) -> bool:
 
 def redrive(ids: Iterable[int], *, by: str = "") -> int:
     """
-    Let dead letters be tried again, with all their attempts, and return how many.
+    Make these dead letters ready to run again with their attempt count reset, and return how many were redriven.
 
-    Entries of the same key that came after it have been handled meanwhile. Locks: stream_exceptions (skipping).
+    A redriven entry runs out of order: later entries with the same key may already have been handled. Locks:
+    stream_exceptions (skipping).
     """
     count = len(sql.REDRIVE.tuples(ids=list(ids)))
     if count:
@@ -190,9 +227,9 @@ def redrive(ids: Iterable[int], *, by: str = "") -> int:
 
 def discard(ids: Iterable[int], *, by: str = "") -> int:
     """
-    Count failed entries as done with, and return how many; one that runs just now is left to its run.
+    Delete these retry entries or dead letters without handling them, and return how many were deleted.
 
-    Locks: stream_exceptions (skipping).
+    An entry that is currently running is not deleted. Locks: stream_exceptions (skipping).
     """
     count = len(sql.DISCARD.tuples(ids=list(ids)))
     if count:

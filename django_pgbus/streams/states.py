@@ -1,4 +1,4 @@
-"""What `stats.py` returns: how streams, their groups and what belongs to them stand."""
+"""The result types of `stats.py`, which describe streams, consumer groups, leases and retry entries."""
 
 from __future__ import annotations
 
@@ -11,16 +11,21 @@ from django_pgbus.queues.stats import Count
 
 
 class Refusal(StrEnum):
-    """Why a group refuses to work."""
+    """The reason why workers have halted a consumer group."""
 
-    FENCE = "fence"  # its cursor was left by another rule of what is settled
-    EPOCH = "epoch"  # its cursor belongs to another cluster, or to another log
-    HEAD = "head"  # its cursor is past the end of the log
+    FENCE = "fence"  # The cursor was written with another version of the gap detection rule.
+    EPOCH = "epoch"  # The cursor belongs to another cluster, or the stream's sequence was replaced.
+    HEAD = "head"  # The cursor is past the end of the stream.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Writer:
-    """The oldest transaction of the cluster that may write; `gid` of a prepared one, `seconds` where we may know."""
+    """
+    The oldest running transaction in the cluster that has a transaction id, and so may have appended entries.
+
+    `gid` is set for a prepared transaction. `person` is the database role. `seconds` is the transaction's age, or None
+    if the current role may not see it.
+    """
 
     pid: int | None
     gid: str
@@ -33,7 +38,7 @@ class Writer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldByLease:
-    """The lowest open range (low, high]: what is above it is not committed before it ends."""
+    """The group's lowest leased range, (low, high]. `committed` cannot advance past `low` until this range ends."""
 
     low: int
     high: int
@@ -45,7 +50,7 @@ class HeldByLease:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldByEntry:
-    """The lowest entry that is not done with."""
+    """The group's lowest unfinished retry entry. `committed` cannot advance past it."""
 
     id: int
     position: int
@@ -57,11 +62,11 @@ class HeldByEntry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldByHole:
-    """A position that nobody sees: a transaction that may still commit it, or that rolled back."""
+    """A gap that the group waits at: a position whose transaction is still running or has rolled back."""
 
     position: int
-    proven: bool  # no transaction can commit it any more: the next claim passes it
-    writer: Writer | None  # the oldest that runs now, which may have it
+    proven: bool  # True if no transaction can commit this position any more, so the next claim will pass it.
+    writer: Writer | None  # The oldest running transaction, which may be the one that took the position.
 
 
 Hold = HeldByLease | HeldByEntry | HeldByHole
@@ -70,12 +75,12 @@ Hold = HeldByLease | HeldByEntry | HeldByHole
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupState:
     """
-    One consumer group.
+    The state of one consumer group.
 
-    Entries up to `committed` are done with, those up to `claimed` are in somebody's hands or failed. `lag` is in
-    positions, which are entries but for those that were rolled back; `lag_seconds` is the age of the oldest entry that
-    is not done with, and `waiting_seconds` of the oldest that nobody has claimed. `holds` say what keeps it from going
-    on, the first of them what keeps `committed`.
+    Entries up to `committed` are finished. Entries up to `claimed` are finished, leased or waiting for a retry. `lag`
+    counts positions, so it includes appends that were rolled back. `lag_seconds` is the age of the oldest unfinished
+    entry, and `waiting_seconds` is the age of the oldest unclaimed entry. `holds` lists what blocks the group's
+    progress, lowest position first, so the first item is the one that blocks `committed`.
     """
 
     id: int
@@ -102,18 +107,22 @@ class GroupState:
 
     @property
     def lag(self) -> int:
-        """Return how many positions of the log it has not done with."""
+        """Return the number of positions between `committed` and the end of the stream."""
         return max(0, self.head - self.committed)
 
     @property
     def paused(self) -> bool:
-        """Return whether nothing is claimed for it."""
+        """Return whether the group is paused."""
         return self.paused_at is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamState:
-    """One stream. `entries` is an estimate; `oldest` is the first entry that is kept, `oldest_seconds` its age."""
+    """
+    The state of one stream.
+
+    `entries` is an estimate. `oldest` is the position of the oldest stored entry, and `oldest_seconds` is its age.
+    """
 
     id: int
     name: str
@@ -134,17 +143,17 @@ class StreamState:
 
     @property
     def worst(self) -> GroupState | None:
-        """Return the group that lags most: by time, then by entries."""
+        """Return the group with the largest lag in seconds. Ties are decided by the lag in positions."""
         return max(self.groups, key=lambda group: (group.lag_seconds or 0.0, group.lag), default=None)
 
     @property
     def dead(self) -> Count:
-        """Return how many dead letters its groups have."""
+        """Return the total number of dead letters in the stream's groups."""
         return sum((group.dead for group in self.groups), Count(0))
 
     @property
     def pinned_by(self) -> tuple[GroupState, ...]:
-        """Return the groups for whose sake entries past their age are kept, the last one first."""
+        """Return the groups whose lag keeps retention from removing expired entries, furthest behind first."""
         if self.retention is None or self.drops_unhandled:
             return ()
         age = self.retention.total_seconds()
@@ -155,9 +164,9 @@ class StreamState:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionState:
     """
-    One partition of a log: positions from `lower` to before `upper`.
+    One partition of a stream's table. It holds the positions from `lower` up to, but not including, `upper`.
 
-    `entries` is an estimate; `newest_seconds` is the age of its newest entry, None if it has none.
+    `entries` is an estimate. `newest_seconds` is the age of the newest entry, or None if the partition is empty.
     """
 
     name: str
@@ -170,7 +179,7 @@ class PartitionState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pin:
-    """A group for whose sake retention keeps what is past its age: how much of it, in whole partitions."""
+    """How many expired entries and partitions retention must keep because one group has not handled them yet."""
 
     group: str
     committed: int
@@ -180,7 +189,7 @@ class Pin:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseState:
-    """A range (low, high] that a worker has claimed; whoever comes first takes a lapsed one."""
+    """A range of positions (low, high] that a worker has claimed. Any worker may reclaim it once the lease expires."""
 
     id: int
     group: int
@@ -195,7 +204,7 @@ class LeaseState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failed:
-    """A failed entry, or one that waits for an earlier one of its key; of `traceback` only the end."""
+    """A retry entry or dead letter as shown in lists. `traceback` holds only the end of the traceback."""
 
     id: int
     group: int
@@ -212,7 +221,7 @@ class Failed:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailedEntry:
-    """All of one failed entry but its payload."""
+    """The details of one retry entry or dead letter, without its payload."""
 
     id: int
     group_id: int
@@ -232,7 +241,7 @@ class FailedEntry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Content:
-    """What an entry carries; `payload` is None where neither the log nor the failed entry has it any more."""
+    """The payload and timestamp of a failed entry. `payload` is None if it is no longer stored anywhere."""
 
     payload: str | None
     appended_at: datetime | None
@@ -240,7 +249,7 @@ class Content:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Alarms:
-    """What needs a person: groups as "stream/group", and how many dead letters there are."""
+    """The stream problems that need attention: halted and paused groups (as "stream/group"), and the dead letter count."""
 
     refusing: tuple[str, ...]
     paused: tuple[str, ...]

@@ -1,9 +1,9 @@
 """
-Read-only numbers of the streams, for people: admin, metrics and MCP all read these.
+Read-only statistics about streams, used by the admin, the metrics and the MCP tools.
 
-How far a group is comes from one snapshot, and is what it would be if everything that is known were written down. Rows
-are counted to `LIMIT`, and say so beyond; what is in a log is estimated. Each function asks a fixed number of times,
-whatever there is, and `overview` and `stream` once more for each stream: a log is a table of its own.
+A group's progress is read in one snapshot. Its `committed` position is computed from the current leases and retry
+entries, so it can be ahead of the stored value. Counts stop at `LIMIT` and are then marked as incomplete. The number of
+entries in a stream is an estimate. Each function runs a fixed number of queries, however much data there is.
 """
 
 from __future__ import annotations
@@ -36,44 +36,46 @@ from django_pgbus.streams.states import (
 )
 
 MOST_STREAMS: Final = 50
-MOST_GROUPS: Final = 200
-MOST_PARTITIONS: Final = 1_000
+MAX_GROUPS: Final = 200
+MAX_PARTITIONS: Final = 1_000
 MOST_LISTED: Final = 50
-OF_EACH: Final = 20  # groups of a stream, where all streams are looked at
-SOME: Final = 1_000  # and how far their failed entries are counted then
+# The most groups per stream that overview() returns.
+OF_EACH: Final = 20
+# Where overview() and alarms() stop counting a group's leases and failed entries.
+OVERVIEW_COUNT_LIMIT: Final = 1_000
 STATUSES: Final = ("dead", "running", "ready")
 
 
 def alarms() -> Alarms:
-    """Return what needs a person, of all streams; asks once."""
-    rows = stats_sql.ALARMS.rows(fence=FENCE, most=MOST_GROUPS, limit=SOME)
+    """Return the problems of all streams that need attention, using one query."""
+    rows = stats_sql.ALARMS.rows(fence=FENCE, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT)
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
-        dead=sum((_count(row.dead, SOME) for row in rows), Count(0)),
+        dead=sum((_count(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
     )
 
 
 def overview(limit: int = MOST_STREAMS, text: str = "") -> list[StreamState]:
-    """Return the first streams by name, with as many of their groups as help to choose one."""
-    rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, most=limit, partitions=MOST_PARTITIONS)
-    return _streams(rows, OF_EACH, SOME)
+    """Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each."""
+    rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, most=limit, partitions=MAX_PARTITIONS)
+    return _streams(rows, OF_EACH, OVERVIEW_COUNT_LIMIT)
 
 
 def stream(id: int, group: str | None = None) -> StreamState | None:
-    """Return one stream with its groups, or with one of them."""
-    rows = stats_sql.STREAMS.rows(text="", id=id, most=1, partitions=MOST_PARTITIONS)
-    return next(iter(_streams(rows, MOST_GROUPS, LIMIT, group)), None)
+    """Return one stream with its groups, or with only the named group. Return None if the stream does not exist."""
+    rows = stats_sql.STREAMS.rows(text="", id=id, most=1, partitions=MAX_PARTITIONS)
+    return next(iter(_streams(rows, MAX_GROUPS, LIMIT, group)), None)
 
 
 def named(name: str) -> StreamState | None:
-    """Return the stream of a name with its groups, None if there is none."""
+    """Return the stream with this name and its groups, or None if it does not exist."""
     row = stats_sql.NAMED.row(name=name)
     return None if row is None else stream(row.id)
 
 
-def partitions(stream: StreamState, limit: int = MOST_PARTITIONS) -> list[PartitionState]:
-    """Return the first partitions of a stream, those of the oldest entries first."""
+def partitions(stream: StreamState, limit: int = MAX_PARTITIONS) -> list[PartitionState]:
+    """Return up to `limit` partitions of a stream, oldest first."""
     rows = stats_sql.PARTITIONS.rows(stream=stream.id, most=limit)
     bounds = [(row.lower, row.upper) for row in rows if row.lower is not None and row.upper is not None]
     ages: dict[int, float] = {}
@@ -95,7 +97,7 @@ def partitions(stream: StreamState, limit: int = MOST_PARTITIONS) -> list[Partit
 
 
 def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
-    """Return which groups keep partitions from being dropped that are past their age, the last one first."""
+    """Return the groups that keep expired partitions from being dropped, furthest behind first."""
     age = stream.retention.total_seconds() if stream.retention else 0.0
     found = []
     for group in stream.pinned_by:
@@ -113,7 +115,7 @@ def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
 
 
 def leases(groups: Iterable[int], limit: int = MOST_LISTED) -> list[LeaseState]:
-    """Return the open ranges of some groups, the lowest of each first."""
+    """Return the leased ranges of these groups, ordered by group and position."""
     rows = stats_sql.LEASES.rows(groups=list(groups), most=limit)
     return [
         LeaseState(
@@ -132,7 +134,7 @@ def leases(groups: Iterable[int], limit: int = MOST_LISTED) -> list[LeaseState]:
 
 
 def exceptions(groups: Iterable[int], limit: int = MOST_LISTED, statuses: Sequence[str] = STATUSES) -> list[Failed]:
-    """Return the failed entries of some groups: first those that are dead, then by when they are due."""
+    """Return the dead letters and retry entries of these groups, ordered by status (dead first) and then by due time."""
     rows = stats_sql.EXCEPTIONS.rows(groups=list(groups), statuses=list(statuses), most=limit)
     return [
         Failed(
@@ -153,27 +155,27 @@ def exceptions(groups: Iterable[int], limit: int = MOST_LISTED, statuses: Sequen
 
 
 def failed(stream: int, ids: Iterable[int], limit: int = LIMIT) -> list[FailedEntry]:
-    """Return those of these failed entries that are still there, of one stream."""
+    """Return the retry entries and dead letters with these ids that still exist in this stream."""
     rows = stats_sql.CHOSEN.rows(stream=stream, ids=list(ids), most=limit)
     return [FailedEntry(**row._asdict()) for row in rows]
 
 
 def content(stream: int, entry: FailedEntry) -> Content:
-    """Return what a failed entry carries."""
+    """Return the payload and timestamp of a failed entry."""
     row = stats_sql.CONTENT.of(stream).row(id=entry.id, position=entry.position)
     return Content(payload=None, appended_at=None) if row is None else Content(**row._asdict())
 
 
 def dead_ids(group: int, seen: datetime, limit: int = LIMIT) -> list[int]:
-    """Return the dead letters of a group that had died by then, at most `limit`."""
+    """Return the ids of up to `limit` entries of a group that had become dead letters by the time `seen`."""
     return [row.id for row in stats_sql.DEAD.rows(group=group, seen=seen, most=limit)]
 
 
 def handled_again(stream: StreamState, group: GroupState, position: int, limit: int = LIMIT) -> Count:
     """
-    Return how many entries stand between a position and the end of what a group has claimed.
+    Return how many entries the group would handle again if it were rewound to `position`.
 
-    Beyond `limit` it is an estimate, and says so: of the positions that are kept.
+    Above `limit`, the result is estimated from the stored positions and is marked as inexact.
     """
     counted = stats_sql.COUNT_ENTRIES.of(stream.id).row(after=position, to=group.claimed, limit=limit).number
     if counted <= limit:
@@ -182,42 +184,47 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
 
 
 def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None) -> list[StreamState]:
-    """Return the states of some streams, with at most `each` of their groups."""
+    """Return the states of these streams, with at most `each` groups per stream."""
     ids = [row.id for row in rows]
-    # In this order: whatever is not visible in the log when it is looked at last, and was handed out before the first of
-    # these, belongs to a writer that is seen in between, or was rolled back.
+    # The order of the queries matters: groups, then the oldest writer, then the entries. A position that was issued
+    # before the first query and is missing in the last one was either rolled back, or belongs to a transaction that was
+    # still running during the second.
     found = stats_sql.GROUPS.rows(streams=ids, name=name, each=each + 1, limit=limit)
     writer = stats_sql.OLDEST_WRITER.row()
     oldest_writer = None if writer is None else Writer(**writer._asdict())
-    of: dict[int, list[Any]] = {id: [] for id in ids}
+    by_stream: dict[int, list[Any]] = {id: [] for id in ids}
     for group in found:
-        of[group.stream_id].append(group)
-    behind = _behind({row.id: of[row.id][:each] for row in rows if row.has_log})
-    return [_stream(row, of[row.id], each, limit, oldest_writer, behind.get(row.id, {})) for row in rows]
+        by_stream[group.stream_id].append(group)
+    next_entries = _next_entries({row.id: by_stream[row.id][:each] for row in rows if row.has_log})
+    return [_stream(row, by_stream[row.id], each, limit, oldest_writer, next_entries.get(row.id, {})) for row in rows]
 
 
-def _behind(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
-    """Return the first entry of each log, and the first after each place of a group, by stream and place; asks once."""
+def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
+    """
+    Find the first entry after position 0 and after each group's `committed` and `claimed` positions, in one query.
+
+    The result maps stream id to position to entry.
+    """
     found: dict[int, dict[int, Any]] = {stream: {} for stream in groups}
     if not found:
         return found
-    asked = [
-        (log_table(stream), place)
+    lookups = [
+        (log_table(stream), position)
         for stream, shown in groups.items()
-        for place in sorted({0, *(group.committed for group in shown), *(group.claimed for group in shown)})
+        for position in sorted({0, *(group.committed for group in shown), *(group.claimed for group in shown)})
     ]
-    logs, places = zip(*asked, strict=True)
+    logs, positions = zip(*lookups, strict=True)
     by_log = {log_table(stream): entries for stream, entries in found.items()}
-    for entry in stats_sql.NEXT.of_each(list(groups)).rows(logs=list(logs), after=list(places)):
+    for entry in stats_sql.NEXT.of_each(list(groups)).rows(logs=list(logs), after=list(positions)):
         by_log[entry.log][entry.after] = entry
     return found
 
 
 def _stream(
-    row: Any, found: Sequence[Any], each: int, limit: int, writer: Writer | None, behind: dict[int, Any]
+    row: Any, found: Sequence[Any], each: int, limit: int, writer: Writer | None, next_entries: dict[int, Any]
 ) -> StreamState:
     shown = found[:each]
-    oldest = behind.get(0)
+    oldest = next_entries.get(0)
     kept = 0 if oldest is None else min(row.entries, max(0, row.head - oldest.position + 1))
     return StreamState(
         id=row.id,
@@ -229,18 +236,18 @@ def _stream(
         has_log=row.has_log,
         head=row.head,
         entries=kept,
-        partitions=Count(min(row.partitions, MOST_PARTITIONS), row.partitions > MOST_PARTITIONS),
+        partitions=Count(min(row.partitions, MAX_PARTITIONS), row.partitions > MAX_PARTITIONS),
         bytes=row.bytes,
         oldest=oldest.position if oldest else None,
         oldest_at=oldest.appended_at if oldest else None,
         oldest_seconds=oldest.seconds if oldest else None,
-        groups=tuple(_group(group, behind, limit, writer) for group in shown),
+        groups=tuple(_group(group, next_entries, limit, writer) for group in shown),
         more_groups=len(found) > each,
     )
 
 
-def _group(row: Any, behind: dict[int, Any], limit: int, writer: Writer | None) -> GroupState:
-    oldest, waiting = behind.get(row.committed), behind.get(row.claimed)
+def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None) -> GroupState:
+    oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
     lapsed = row.lease_low is not None and row.lease_lapsed
     state = GroupState(
         id=row.id,
@@ -269,7 +276,7 @@ def _group(row: Any, behind: dict[int, Any], limit: int, writer: Writer | None) 
 
 
 def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
-    """Return what keeps a group from going on, what is lowest first."""
+    """Return the lease, retry entry and gap that block a group's progress, lowest position first."""
     held: list[tuple[int, Hold]] = []
     if row.lease_low is not None and not row.routes:
         lease = HeldByLease(
@@ -308,7 +315,7 @@ def _refusal(row: Any) -> Refusal | None:
 
 
 def _entries(stream: StreamState, row: Any) -> int:
-    """Return about how many entries a partition has: what was analyzed, but no more than it has positions in use."""
+    """Estimate the number of entries in a partition from ANALYZE statistics, capped at the number of positions in use."""
     if row.lower is None or row.upper is None or stream.oldest is None:
         return max(0, int(row.analyzed))
     positions: int = max(0, min(row.upper, stream.head + 1) - max(row.lower, stream.oldest))
@@ -317,5 +324,5 @@ def _entries(stream: StreamState, row: Any) -> int:
 
 
 def _count(number: int, limit: int) -> Count:
-    """Return a count of rows of which one more than `limit` were looked for."""
+    """Convert the result of a query that counted up to `limit` + 1 rows into a `Count`."""
     return Count(min(number, limit), number > limit)

@@ -1,9 +1,8 @@
 """
-The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows.
+The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-What stands in a log is asked for by position, a row at a time, so its primary key answers. How much there is of it is
-what the planner believes of each partition; a partition that is still filled is told from the positions that were handed
-out.
+Entries are always looked up by position, so the primary key serves every query on a stream's table. The number of
+entries is estimated: from planner statistics for full partitions, and from the issued positions for the current one.
 """
 
 from django_pgbus.postgres import Statement
@@ -11,8 +10,9 @@ from django_pgbus.streams.log_statement import LogStatement
 
 # --- streams ----------------------------------------------------------------------------------------------
 
-# A stream whose log was never made, or was dropped by hand, has no head. `entries` takes every position of a partition that
-# is not full yet for an entry, and of one that was never analyzed: the oldest entry that is kept says less at times.
+# `head` is 0 if the stream's table was never created or was dropped manually. For a partition that is not full yet or
+# was never analyzed, `entries` counts every issued position. The caller lowers that estimate using the oldest stored
+# entry.
 STREAMS = Statement(
     sql="""
     SELECT stream.id, stream.name, stream.retention, stream.drops_unhandled, stream.created_at,
@@ -71,7 +71,7 @@ NAMED = Statement(
     """
 )
 
-# For each of some positions the first entry behind it.
+# For each given position, the first entry after it.
 NEXT = LogStatement(
     sql="""
     SELECT asked.log, asked.after, entry.position, entry.appended_at,
@@ -118,7 +118,7 @@ PARTITIONS = Statement(
     """
 )
 
-# The newest entry of each of some ranges of positions.
+# The age of the newest entry in each given range of positions.
 NEWEST = LogStatement(
     sql="""
     SELECT asked.lower, extract(epoch FROM statement_timestamp() - entry.appended_at)::float8 AS seconds
@@ -136,8 +136,9 @@ NEWEST = LogStatement(
 
 # --- groups -----------------------------------------------------------------------------------------------
 
-# One snapshot for a group: its cursor, the lowest range that is open, the lowest entry that is not done with, and the
-# head. What holds `committed` is what `sql.COMPUTE_COMMITTED` says, but in words that an index knows however many are dead.
+# Reads each group's cursor, lowest leased range, lowest unfinished retry entry and stream head in one snapshot.
+# `committed` follows the rule of `sql.COMPUTE_COMMITTED`, but is written to use an index however many dead letters
+# exist.
 GROUPS = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
@@ -239,7 +240,8 @@ GROUPS = Statement(
     """
 )
 
-# What needs a person, told by the cursors and heads alone: for a page that is about more than streams.
+# Finds halted groups, paused groups and dead letters without reading the stream tables, so it is cheap enough for
+# overview pages.
 ALARMS = Statement(
     sql="""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
@@ -279,8 +281,8 @@ ALARMS = Statement(
     """
 )
 
-# Of any database of the cluster: transaction ids are handed out to all of them. Whoever may not see another's activity is
-# told its id, but not its age.
+# The oldest transaction that has an id, in any database, because the whole cluster shares transaction ids. A role that
+# may not see other sessions' activity still finds the transaction, but gets NULL for its age.
 OLDEST_WRITER = Statement(
     sql="""
     SELECT writer.pid, writer.gid, writer.database, writer.person, writer.application, writer.state, writer.seconds
@@ -316,8 +318,8 @@ LEASES = Statement(
 
 # --- failed entries ---------------------------------------------------------------------------------------
 
-# The dead ones first, which wait for a person; each status of each group by its index. Of a traceback only the end is
-# read, which says what went wrong.
+# Lists failed entries in the order of `statuses`, so that dead letters, which need an operator, can come first. Each
+# group and status is read through the index. Only the end of a traceback is read, since that names the error.
 EXCEPTIONS = Statement(
     sql="""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
@@ -353,7 +355,7 @@ CHOSEN = Statement(
     """
 )
 
-# A dead letter carries its entry; of any other it stands in the log.
+# A dead letter has its own copy of the payload. For other retry entries, the payload is read from the stream.
 CONTENT = LogStatement(
     sql="""
     SELECT coalesce(exception.payload, entry.payload)::text AS payload,
@@ -364,7 +366,7 @@ CONTENT = LogStatement(
     """
 )
 
-# Those that had died when the person looked.
+# The entries that were already dead letters at `seen`, the time at which the operator loaded the page.
 DEAD = Statement(
     sql="""
     SELECT exception.id

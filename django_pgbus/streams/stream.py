@@ -1,11 +1,12 @@
 """
-`Stream`: what makes a name a log that can be appended to and read.
+The `Stream` class, which declares a stream, appends to it and reads from it.
 
     ledger = Stream("ledger", retention=timedelta(days=90))
 
     ledger.append({"account": 7, "amount": "12.50"})
 
-Declared in a module `streams` or `handlers` of an installed app, it is made by `migrate`; elsewhere `ensure()` makes it.
+`migrate` creates the streams that are declared in a `streams` or `handlers` module of an installed app. For a stream
+that is declared anywhere else, call `ensure()`.
 """
 
 from __future__ import annotations
@@ -27,11 +28,11 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.log_statement import LogStatement
 from django_pgbus.tasks.payload import decode_value, encode_value
 
-LONGEST_NAME: Final = 100
-MOST: Final = 10_000  # entries of one read
-LARGEST_PARTITION: Final = 1 << 40  # positions
-LONGEST: Final = 1e9  # seconds
-_UNUSABLE: Final = re.compile(r"[^A-Za-z0-9_.:-]")
+MAX_NAME_LENGTH: Final = 100
+MAX_READ_ENTRIES: Final = 10_000
+MAX_PARTITION_SIZE: Final = 1 << 40
+MAX_RETENTION_SECONDS: Final = 1e9
+_INVALID_CHARACTER: Final = re.compile(r"[^A-Za-z0-9_.:-]")
 
 
 class _Unset:
@@ -44,46 +45,51 @@ UNSET: Final[Any] = _Unset()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Declared:
-    """A stream as the code declares it; what is UNSET, this code does not say."""
+    """A stream's declaration in code. An option is UNSET if no declaration specifies it."""
 
     name: str
     retention: timedelta | None = UNSET
     partition_size: int = UNSET
-    by_hand: bool = field(default=True, compare=False)  # by a Stream(); else only something that reads it names it
+    # False if the name only appears in `@consume`, and no Stream() declares it.
+    by_hand: bool = field(default=True, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lag:
-    """How far a group is behind: positions it has not done with, and how many seconds the oldest entry there waits."""
+    """How far a group is behind: the number of unfinished positions, and the age of the oldest unfinished entry."""
 
     entries: int
     seconds: float
 
 
-# What has been declared in this process, by name.
+# The streams declared in this process, by name.
 streams: dict[str, Declared] = {}
 
 
 class Stream:
     """
-    A log of entries in one order, which any number of consumer groups read.
+    An ordered, append-only log of entries that any number of consumer groups can read.
 
-    `retention` is how long entries are kept that every group is done with, in seconds or as a timedelta, None (the
-    default) for ever; it can be changed. `partition_size` is how many positions one partition holds (10,000,000);
-    retention drops whole partitions. It is that of the first declaration for ever. Raises InvalidStream.
+    `retention` is how long entries are kept, in seconds or as a timedelta. The default, None, keeps them forever.
+    Entries that a group has not handled are kept longer. You can change the retention later.
+
+    `partition_size` is the number of positions in each partition (default 10,000,000). Retention drops whole
+    partitions. The size is fixed when the stream is created.
+
+    Raises InvalidStream.
     """
 
     def __init__(self, name: str, *, retention: float | timedelta | None = UNSET, partition_size: int = UNSET) -> None:
-        asked = Declared(
+        declared = Declared(
             name=check_stream_name(name),
             retention=_checked_retention(name, retention),
             partition_size=_checked_size(name, partition_size),
         )
-        known = streams.get(name, asked)
+        known = streams.get(name, declared)
         streams[name] = replace(
-            asked,
-            retention=_agreed(name, "retention", known.retention, asked.retention),
-            partition_size=_agreed(name, "partition_size", known.partition_size, asked.partition_size),
+            declared,
+            retention=_merge_option(name, "retention", known.retention, declared.retention),
+            partition_size=_merge_option(name, "partition_size", known.partition_size, declared.partition_size),
         )
         self.name = name
 
@@ -91,21 +97,23 @@ class Stream:
         """
         Append an entry in the caller's transaction, and return its position.
 
-        Rolled back, it was never there, and its position stays empty. Raises InvalidPayload, before any SQL, and
-        StreamDoesNotExist.
+        If the transaction rolls back, the entry is discarded and its position stays unused. Raises InvalidPayload
+        (before any SQL runs) or StreamDoesNotExist.
         """
         return appending.append(self.name, encode_value(payload, "payload", "The payload takes"))
 
     def append_many(self, payloads: Iterable[Any]) -> int:
         """
-        Append entries in this order, all or none, and return how many. One statement; more than 1,000 by COPY.
+        Append several entries atomically and in order, and return how many were appended.
 
-        Raises InvalidPayload, before any SQL, and StreamDoesNotExist.
+        Uses one INSERT, or COPY for more than 1,000 entries. Raises InvalidPayload (before any SQL runs) or
+        StreamDoesNotExist.
         """
-        if isinstance(payloads, (str, bytes, bytearray, Mapping)):  # each can be iterated over, and nobody means that
+        # These types are iterable, but passing one here is almost certainly a mistake.
+        if isinstance(payloads, (str, bytes, bytearray, Mapping)):
             given = type(payloads).__name__
             raise InvalidPayloadType(
-                f"append_many takes a list of payloads, not a {given}; for one entry write append(payload).",
+                f"append_many() expects a list of payloads, got {given}. To append one entry, use append(payload).",
                 path="payloads",
             )
         encoded = [_encoded(index, payload) for index, payload in enumerate(payloads)]
@@ -113,49 +121,49 @@ class Stream:
 
     def read(self, after: int = 0, limit: int = 100) -> list[Entry]:
         """
-        Return the entries above a position, in order, as many as asked for, 10,000 at most.
+        Return up to `limit` entries after the position `after`, in order. `limit` can be at most 10,000.
 
-        These are the entries that are visible now. Where a position is missing, its transaction may still run, and its
-        entry appear later: a group waits for it, this does not.
+        Only the entries that are visible now are returned. A missing position may belong to a running transaction and
+        appear later. Consumer groups wait for such entries, but this method does not.
         """
         _check_number("after", after, 0, 1 << 62)
-        _check_number("limit", limit, 1, MOST)
+        _check_number("limit", limit, 1, MAX_READ_ENTRIES)
         name = self.name
-        rows = self._ask(logs_sql.READ, after=after, limit=limit)
+        rows = self._query(logs_sql.READ, after=after, limit=limit)
         return [Entry(name, position, decode_value(text), at) for position, text, at in rows]
 
     def head(self) -> int:
-        """Return the last position that was handed out, committed or not; 0 if none was."""
-        return int(self._ask(logs_sql.HEAD)[0][0])
+        """Return the last position that was issued, whether or not its entry is committed. Return 0 for an unused stream."""
+        return int(self._query(logs_sql.HEAD)[0][0])
 
     def lag(self, group: str) -> Lag:
         """
-        Return how far a group is behind; raises StreamDoesNotExist if there is no such group.
+        Return how far a group is behind. Raises StreamDoesNotExist if there is no such group.
 
-        It counts from the lowest position that is not done with to the head: one failed entry that waits for its next
-        attempt makes all that was handled above it count. So do positions that were rolled back, until the group has
-        passed them.
+        The lag counts every position from the lowest unfinished one to the end of the stream. So while one failed entry
+        waits for a retry, all later entries count, even if they were handled. Rolled-back positions also count until
+        the group has passed them.
         """
         found = logs_sql.COMMITTED.tuples(stream=logs.find(self.name).id, group=group)
         if not found:
             raise StreamDoesNotExist(
-                f"The stream {self.name!r} has no group {group!r}. A worker declares it when it starts."
+                f"The stream {self.name!r} has no group {group!r}. A group is created when a worker first runs it."
             )
         ((committed,),) = found
         entries = max(0, self.head() - committed)
-        oldest = self._ask(logs_sql.OLDEST_AGE, after=committed) if entries else []
+        oldest = self._query(logs_sql.OLDEST_AGE, after=committed) if entries else []
         return Lag(entries=entries, seconds=max(0.0, oldest[0][0]) if oldest else 0.0)
 
     def ensure(self) -> bool:
         """
-        Make the stream in the database unless it is there, and return whether it is new.
+        Create the stream in the database if it does not exist, and return whether it was created.
 
-        Runs in the caller's transaction, if there is one; two at once do no harm.
+        Runs in the caller's transaction if there is one. Concurrent calls are safe.
         """
         return ensure(self.name)
 
     def id(self) -> int:
-        """Return the id under which the database knows the stream; raises StreamDoesNotExist."""
+        """Return the stream's database id. Raises StreamDoesNotExist."""
         return logs.find(self.name).id
 
     async def aappend(self, payload: Any = None) -> int:
@@ -185,9 +193,9 @@ class Stream:
     def __repr__(self) -> str:
         return f"Stream({self.name!r})"
 
-    def _ask(self, about: LogStatement, **params: Any) -> list[tuple[Any, ...]]:
+    def _query(self, template: LogStatement, **params: Any) -> list[tuple[Any, ...]]:
         try:
-            return about.of(logs.find(self.name).id).tuples(**params)
+            return template.of(logs.find(self.name).id).tuples(**params)
         except DatabaseError as error:
             if sqlstate(error) != appending.NO_TABLE:
                 raise
@@ -196,32 +204,32 @@ class Stream:
 
 
 def mention(name: str) -> None:
-    """Note a stream that something reads: it is made like any other, and it is known that no Stream() was written."""
+    """Register a stream that `@consume` names, so that it is created even if no Stream() declares it."""
     streams.setdefault(name, Declared(name=check_stream_name(name), by_hand=False))
 
 
 def ensure(name: str) -> bool:
-    """Make a stream, as this code declares it, unless it is there; return whether it is new. See Stream.ensure()."""
+    """Create a stream with its declared options if it does not exist, and return whether it was created."""
     return _ensure(streams.get(name) or Declared(name=name))
 
 
 def declare() -> int:
     """
-    Make the streams that this process has loaded, write the retention that the code says, and return how many are new.
+    Create the streams declared in this process, store their declared retention, and return how many were created.
 
-    Streams that are not loaded stay as they are: they may belong to another deployable. Locks: streams.
+    Other streams in the database are not changed, because they may belong to another application. Locks: streams.
     """
     return sum(_ensure(declared) for _, declared in sorted(streams.items()))
 
 
 def declare_anew() -> int:
     """
-    Do the same after `flush`, which has emptied the tables that it knows: the logs go too, and are made new.
+    Recreate the declared streams after `flush`, and return how many were created.
 
-    Locks: streams.
+    `flush` only empties the tables of models, so the old stream tables are dropped here first. Locks: streams.
     """
     logs.forget()
-    logs.drop_left_behind(logs.Wanted(name=name, **_options(declared)) for name, declared in streams.items())
+    logs.drop_left_behind(logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
     return declare()
 
 
@@ -234,7 +242,7 @@ def _ensure(declared: Declared) -> bool:
 
 
 def _options(declared: Declared) -> dict[str, Any]:
-    """Return what the code says of a stream beside its name."""
+    """Return the options that the declaration specifies, as keyword arguments."""
     options = {"retention": declared.retention, "partition_size": declared.partition_size}
     return {name: value for name, value in options.items() if value is not UNSET}
 
@@ -244,32 +252,33 @@ def _encoded(index: int, payload: Any) -> str:
     return encode_value(payload, place, f"{place} takes")
 
 
-def _agreed(name: str, option: str, known: Any, asked: Any) -> Any:
-    if asked is UNSET:
+def _merge_option(name: str, option: str, known: Any, new_value: Any) -> Any:
+    if new_value is UNSET:
         return known
-    if known is not UNSET and known != asked:
+    if known is not UNSET and known != new_value:
         raise InvalidStream(
-            f"The stream {name!r} is declared twice, with {option}={_said(known)} and with {option}={_said(asked)}. "
-            f'Write it once, and elsewhere only Stream("{name}").'
+            f"The stream {name!r} is declared twice, with {option}={_format_option(known)} "
+            f"and with {option}={_format_option(new_value)}. "
+            f'Set the option in one place, and use Stream("{name}") everywhere else.'
         )
-    return asked
+    return new_value
 
 
-def _said(value: Any) -> str:
+def _format_option(value: Any) -> str:
     return f"{value.total_seconds():g} seconds" if isinstance(value, timedelta) else repr(value)
 
 
 def check_stream_name(name: object) -> str:
-    """Return the name, or raise InvalidStream saying the rule and what is wrong."""
-    rule = f"The name of a stream is 1 to {LONGEST_NAME} letters, digits and _ - . :"
+    """Return the name if it is a valid stream name. Otherwise raise InvalidStream."""
+    rule = f"A stream name must be 1 to {MAX_NAME_LENGTH} ASCII letters, digits or the characters '_-.:'"
     if not isinstance(name, str):
-        raise InvalidStream(f"{rule}; it is a text, not {short_repr(name)}.")
+        raise InvalidStream(f"A stream name must be a string, got {short_repr(name)}.")
     if not name:
-        raise InvalidStream(f"{rule}; this one is empty.")
-    if len(name) > LONGEST_NAME:
-        raise InvalidStream(f"{rule}; {name[:20]!r}... has {len(name)}.")
-    if found := _UNUSABLE.search(name):
-        raise InvalidStream(f"{rule}; {name!r} contains {found[0]!r}.")
+        raise InvalidStream(f"{rule}, got an empty string.")
+    if len(name) > MAX_NAME_LENGTH:
+        raise InvalidStream(f"{rule}, but {name[:20]!r}... has {len(name)} characters.")
+    if found := _INVALID_CHARACTER.search(name):
+        raise InvalidStream(f"{rule}, but {name!r} contains {found[0]!r}.")
     return name
 
 
@@ -277,10 +286,10 @@ def _checked_retention(name: str, value: Any) -> Any:
     if value is None or value is UNSET:
         return value
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < LONGEST:
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < MAX_RETENTION_SECONDS:
         raise InvalidStream(
-            f"The stream {name!r}: retention is a number of seconds from 0, a timedelta, or None for ever, "
-            f"not {short_repr(value)}."
+            f"Stream {name!r}: retention must be a non-negative number of seconds, a timedelta, or None to keep "
+            f"entries forever, got {short_repr(value)}."
         )
     return timedelta(seconds=seconds)
 
@@ -288,14 +297,13 @@ def _checked_retention(name: str, value: Any) -> Any:
 def _checked_size(name: str, value: Any) -> Any:
     if value is UNSET:
         return value
-    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= LARGEST_PARTITION:
+    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= MAX_PARTITION_SIZE:
         raise InvalidStream(
-            f"The stream {name!r}: partition_size is a whole number of positions, from 1 to 2 ** 40, "
-            f"not {short_repr(value)}."
+            f"Stream {name!r}: partition_size must be an integer from 1 to 2 ** 40, got {short_repr(value)}."
         )
     return value
 
 
 def _check_number(name: str, value: object, low: int, high: int) -> None:
     if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
-        raise ValueError(f"{name} is a whole number from {low} to {high}, not {short_repr(value)}.")
+        raise ValueError(f"{name} must be an integer from {low} to {high}, got {short_repr(value)}.")

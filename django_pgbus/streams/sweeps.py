@@ -1,4 +1,8 @@
-"""Partitions ahead, and retention; each bounded, and correct too when two processes run one at the same time."""
+"""
+Periodic maintenance for streams: create partitions in advance, advance cursors, and apply retention.
+
+Each sweep does a bounded amount of work, and two processes may run the same sweep at the same time.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +15,15 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
 from django_pgbus.streams import groups, logs_sql, partitions, retention_lock, sql
 
-BATCH: Final = 1000  # entries of one stream
+# The most rows that one DELETE statement removes.
+BATCH: Final = 1000
 
 
 def make_partitions_ahead() -> int:
     """
-    Make the partitions that appends will need soon, and return how many; a log that somebody has locked comes next time.
+    Create the partitions that appends will need soon, and return how many were created.
 
-    In transactions of its own, one for each log that needs some. Locks: streams (skipping).
+    Each stream uses a separate transaction. A locked stream is skipped until the next sweep. Locks: streams (skipping).
     """
     made = 0
     for log in logs_sql.AHEAD.rows():
@@ -34,7 +39,7 @@ def make_partitions_ahead() -> int:
 
 def roll_forward() -> int:
     """
-    Write how far groups are done whose workers have ended before they could, and return how many were further.
+    Advance `committed` for groups whose workers exited before doing so, and return how many groups advanced.
 
     Locks: stream_cursors (skipping), stream_routed.
     """
@@ -52,10 +57,10 @@ def purge_dead() -> int:
 
 def drop_old_partitions() -> int:
     """
-    Drop partitions that are past the retention of their stream and handled by all its groups, and return how many.
+    Drop partitions that are older than the stream's retention and that all groups have handled. Return how many.
 
-    In transactions of its own, twenty partitions of a stream at most. The one that holds the head stays. Locks: streams
-    (skipping).
+    Drops at most twenty partitions per stream, in separate transactions. The partition that holds the stream's last
+    position is never dropped. Locks: streams (skipping).
     """
     return sum(
         partitions.drop_before(log.id, log.partition_size, partial(_kept_from_now, log.id))
@@ -66,34 +71,37 @@ def drop_old_partitions() -> int:
 
 def trim_tail() -> int:
     """
-    Delete the first entries of logs that are too short to drop a partition, if they are past retention; return how many.
+    Delete expired entries from streams that are too short to drop a whole partition, and return how many.
 
-    A thousand of a stream at most, in transactions of its own. A log that fills partitions keeps its first entries until the
-    whole of the first one is past retention. Locks: streams (skipping), stream_0.
+    Deletes at most 1,000 entries per stream, each stream in a separate transaction. A stream that has filled a
+    partition is skipped, and keeps its oldest entries until that whole partition has expired. Locks: streams
+    (skipping), stream_0.
     """
-    return sum(_trimmed(log) for log in logs_sql.RETAINED.rows(stream=None))
+    return sum(_trim(log) for log in logs_sql.RETAINED.rows(stream=None))
 
 
-def _trimmed(log: Any) -> int:
-    there = partitions.attached(log.id)
+def _trim(log: Any) -> int:
+    attached = partitions.attached(log.id)
     low = log.head // log.partition_size * log.partition_size
-    if not there or there[0].number * log.partition_size < low or _handled(log) < low:
+    if not attached or attached[0].number * log.partition_size < low or _handled(log) < low:
         return 0
 
     def transition() -> int:
         with transaction.atomic(using=database()):
             if logs_sql.HOLD_IF_FREE.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
                 return 0
-            now = logs_sql.RETAINED.row(stream=log.id)  # A group may have been rewound or added before the lock.
-            if now is None:
+            current = logs_sql.RETAINED.row(stream=log.id)  # A group may have been rewound or added before the lock.
+            if current is None:
                 return 0
-            return logs_sql.TRIM.of(log.id).count(low=low, high=_handled(now), retention=now.retention, limit=BATCH)
+            return logs_sql.TRIM.of(log.id).count(
+                low=low, high=_handled(current), retention=current.retention, limit=BATCH
+            )
 
     return retrying(transition)
 
 
 def _handled(log: Any) -> int:
-    """Return the last position that no group needs."""
+    """Return the position up to which no group needs the entries any more."""
     return int(log.head if log.handled is None else min(log.head, log.handled))
 
 
@@ -103,11 +111,15 @@ def _kept_from_now(stream: int) -> int:
 
 
 def _kept_from(log: Any) -> int:
-    """Return the first position that is to be kept: the first of its partition, or what a group has not done with."""
+    """
+    Return the lowest position that retention must keep.
+
+    That is the start of the oldest partition that must stay, or the first unhandled position if that is lower.
+    """
     size = log.partition_size
     numbers = [found.number for found in partitions.attached(log.id) if not found.is_pending]
     if log.head // size + 1 not in numbers:
-        return 0  # Appends may be about to make it: they and a detach that is finished would wait for each other.
+        return 0  # An append may be about to create the next partition, and could deadlock with DETACH ... FINALIZE.
     for number in numbers:
         low, upper = number * size, (number + 1) * size
         is_handled = log.handled is None or upper <= log.handled + 1

@@ -1,4 +1,9 @@
-"""Waking the groups of a stream, after commit and never inside it; as robust as `queues/wake.py`, and by its means."""
+"""
+Notify workers that a stream has new entries.
+
+As for queues (`queues/wake.py`), the NOTIFY is sent after the commit. If sending fails, the caller sees no error and
+workers find the entries with their next poll.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +17,8 @@ from django_pgbus.postgres.after_commit import hook_of
 from django_pgbus.queues import wake
 
 
-class _Hook:
-    """The streams to which one transaction has appended."""
+class _StreamWakeHook:
+    """An on_commit() hook that collects the streams to which one transaction has appended."""
 
     __slots__ = ("began", "spoken", "streams")
 
@@ -23,22 +28,22 @@ class _Hook:
         self.streams: set[int] = set()
 
     def speak(self) -> None:
-        """Wake; registered as a bound method, since Django logs a failing hook by its name."""
+        """Send the notifications. This is a named method because Django logs a failed hook by its name."""
         self.spoken = True
         _wake(self.streams, coalesced=time.monotonic() - self.began < wake.COALESCE)
 
 
 def after_commit(stream: int) -> None:
     """
-    Wake the groups of a stream once the caller's transaction is committed, at most every 50 ms.
+    Notify the stream's workers after the caller's transaction commits, at most once every 50 ms.
 
-    Where Django runs no hooks, polls find the entries.
+    With autocommit off, Django runs no on_commit() hooks, and workers find the entries by polling.
     """
     connection = connections[database()]
     if connection.in_atomic_block:
-        hook_of(connection, _Hook).streams.add(stream)
+        hook_of(connection, _StreamWakeHook).streams.add(stream)
     elif connection.get_autocommit():
-        try:  # As robustly as Django calls a hook.
+        try:  # Like a robust on_commit() hook, a failed notification must not fail the caller.
             _wake((stream,), coalesced=True)
         except Exception as error:
             signals.wake_failed.send_robust(sender=None, exception=error)
@@ -46,7 +51,8 @@ def after_commit(stream: int) -> None:
 
 def _wake(streams: set[int] | tuple[int], *, coalesced: bool) -> None:
     now = time.monotonic()
-    # A transaction that was longer than that has appended before others spoke: they cannot have spoken for it.
+    # A transaction that outlasted the coalescing window always notifies. It appended before the recent notifications
+    # were sent, so they do not cover its entries.
     wake.notify(
         [
             ["stream", stream]

@@ -1,9 +1,9 @@
 """
-What was appended: handled in the test, by the groups of this code.
+Run stream handlers synchronously in tests.
 
-A worker claims in a transaction of its own, and waits for positions that others may still fill. A test in a transaction sees
-what it wrote itself, and nobody else does; so there, and only there, a claim stands inside it, and what is missing counts
-as missing for good. In a TransactionTestCase a claim is what it is in a worker.
+A worker makes each claim in a new transaction, and waits at missing positions that other transactions may still commit.
+In a TestCase, the entries exist only inside the test's transaction. So there, and only there, claims run inside that
+transaction and missing positions are passed immediately. In a TransactionTestCase, claims work as they do in a worker.
 """
 
 from __future__ import annotations
@@ -27,14 +27,16 @@ from django_pgbus.streams.consuming import handling, keys, leases, retries, rout
 from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.streams.consuming.leases import GroupId, Range
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import Alone, RetryOutcome
 from django_pgbus.streams.stream import Stream
 from django_pgbus.tasks.discovery import autodiscover
 from django_pgbus.testing import sql
 from django_pgbus.testing.inline import kept_apart
 
-PAUSE: Final = 0.02  # seconds between looks at keys that somebody else holds
-LOOKS: Final = 2  # without getting on: one to see that something is missing, one to know that it stays so
+# The time between checks for keys that another range holds.
+KEY_POLL_SECONDS: Final = 0.02
+# Stop after this many claims without progress. It takes one to see a gap, and another to prove that the gap is final.
+MAX_IDLE_CLAIMS: Final = 2
 
 
 def consume_stream(
@@ -46,20 +48,24 @@ def consume_stream(
     raise_failures: bool = True,
 ) -> int:
     """
-    Let the groups of a stream handle what they have not handled yet, and what that appends; return how many entries.
+    Run a stream's handlers on all unhandled entries, and return how many entries were handled.
 
-    `group` is one of them (None: all that this code declares); a new one is made. Each gets its entries as it is declared:
-    in batches or one by one, in a transaction, routed into queues; deliver_published() runs what was routed. Paused groups
-    are left alone. An entry that fails is stored as a worker would store it, and the rest of its range is handled; then
-    its exception is raised. With `raise_failures=False` everything is handled, and the tables tell. `include_delayed` tries
-    again what failed and is not due yet. More than `limit` entries of one group are an AssertionError.
+    Entries that the handlers append are handled too. Each group receives its entries as declared: in batches or one at
+    a time, in a transaction, or routed into queues. Call deliver_published() to run routed entries. Groups that do not
+    exist yet are created, and paused groups are skipped.
+
+    - `group`: run only this group. By default, all declared groups of the stream run.
+    - `include_delayed`: also retry failed entries whose next attempt is not due yet.
+    - `limit`: raise AssertionError if one group receives more than this many entries.
+    - `raise_failures`: by default, a failed entry is stored as a worker would store it, the rest of its range is
+      handled, and then the handler's exception is raised. With False, failures are only stored.
     """
     name = stream if isinstance(stream, str) else stream.name
-    chosen = _chosen(name, group)
+    chosen = _select_consumers(name, group)
     groups.declare(chosen)
     found = groups.stored([(one.stream, one.group) for one in chosen])
-    following = [
-        _Following(
+    runners = [
+        _InlineGroup(
             consumer=one,
             group=found[one.stream, one.group],
             include_delayed=include_delayed,
@@ -68,27 +74,27 @@ def consume_stream(
         )
         for one in chosen
     ]
-    while sum(one.follow() for one in following):
+    while sum(one.run() for one in runners):
         pass
-    return sum(one.handled for one in following)
+    return sum(one.handled for one in runners)
 
 
 aconsume_stream = sync_to_async(consume_stream, thread_sensitive=True)
 
 
-def _chosen(stream: str, group: str | None) -> list[Consumer]:
+def _select_consumers(stream: str, group: str | None) -> list[Consumer]:
     autodiscover()
     chosen = [one.decorated() for one in consumers.values() if one.stream == stream and group in {None, one.group}]
     if not chosen:
-        what = "a group" if group is None else f"the group {group!r}"
-        known = ", ".join(sorted(one.name for one in consumers.values())) or "none at all"
-        raise ValueError(f"This code declares no consumer for {what} of the stream {stream!r}; there is {known}.")
+        what = "any group" if group is None else f"the group {group!r}"
+        known = ", ".join(sorted(one.name for one in consumers.values())) or "none"
+        raise ValueError(f"No consumer is declared for {what} of the stream {stream!r}. Declared consumers: {known}.")
     return chosen
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class _Following:
-    """One group, and what has been done for it in this call."""
+class _InlineGroup:
+    """Runs one consumer group, and tracks its progress during one call of consume_stream()."""
 
     consumer: Consumer
     group: GroupId
@@ -98,28 +104,29 @@ class _Following:
     handled: int = 0
     runs: int = 0
     fence: Fence = field(default_factory=Fence)
-    errors: dict[int, BaseException] = field(default_factory=dict)  # by position: the last of an entry by itself
+    # Maps a position to the last exception raised when the handler was called with only that entry.
+    errors: dict[int, BaseException] = field(default_factory=dict)
     interrupted: KeyboardInterrupt | None = None
 
-    def follow(self) -> int:
-        """Handle what is there, and return how many entries there were."""
+    def run(self) -> int:
+        """Handle all available entries, and return how many were passed to the handler."""
         runs = self.runs
         step = self._route if self.consumer.route_to is not None else self._handle
-        looks = 0
-        while looks < LOOKS:
-            looks = 0 if step() else looks + 1
+        idle_claims = 0
+        while idle_claims < MAX_IDLE_CLAIMS:
+            idle_claims = 0 if step() else idle_claims + 1
         groups.roll_forward([self.group.id])
         return self.runs - runs
 
     # --- claiming -----------------------------------------------------------------------------------------
 
     def _handle(self) -> bool:
-        """Handle an entry by itself, or one range; return whether there was anything to do."""
-        row, system = self._look()
+        """Handle one retry entry or one range, and return whether the group made progress."""
+        row, system = self._probe()
         if row.paused:
             return False
-        if alone := self._next_alone():
-            self._handle_alone(alone)
+        if retry := self._claim_retry():
+            self._handle_retry(retry)
             return True
         token = uuid.uuid4()
         known: dict[int, str | None] = {}
@@ -134,7 +141,7 @@ class _Following:
                 worker=token,
                 lease=get_settings().VISIBILITY_TIMEOUT,
                 token=token,
-                is_first=keyed or _is_inside(),
+                is_first=keyed or _in_atomic_block(),
             )
             if keyed and claim.range is not None:
                 known = handling.keys_of(self.consumer, claim.range.rows)
@@ -143,22 +150,26 @@ class _Following:
             self._handle_range(claim.range, known)
         return claim.claimed is not None and claim.claimed > row.claimed
 
-    def _look(self) -> tuple[Any, str]:
-        """Note what is settled, and return how the group stands, and the server; raises ConsumeRefused."""
-        system = str(streams_sql.SESSION.row().system) if _is_inside() else check_session()
+    def _probe(self) -> tuple[Any, str]:
+        """
+        Probe the group and update which positions are final.
+
+        Return the group's row and the server's system identifier. Raises ConsumeRefused if the group is halted.
+        """
+        system = str(streams_sql.SESSION.row().system) if _in_atomic_block() else check_session()
         (row,) = groups.probe([self.group.id], system)
         if reason := groups.why_refused(self.consumer.name, row):
             raise ConsumeRefused(f"{self.consumer.name}: {reason}")
         self.fence.head = max(self.fence.head, row.head)
-        self.fence.settled = max(self.fence.settled, row.head if _is_inside() else row.settled_head)
+        self.fence.settled = max(self.fence.settled, row.head if _in_atomic_block() else row.settled_head)
         self.fence.prove(row.xmin, (row.pending_head, row.pending_xid))
-        if _is_inside():
+        if _in_atomic_block():
             self.fence.passable = self.fence.settled
         else:
             leases.may_pass(self.group, self.fence)
         return row, system
 
-    def _next_alone(self) -> Alone | None:
+    def _claim_retry(self) -> Alone | None:
         if self.include_delayed:
             sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
         found = retry_entries.claim(self.group, limit=1, token=uuid.uuid4(), lease=get_settings().VISIBILITY_TIMEOUT)
@@ -167,32 +178,34 @@ class _Following:
     # --- handling -----------------------------------------------------------------------------------------
 
     def _handle_range(self, held: Range, known: dict[int, str | None]) -> None:
-        handled = handling.handle(self._watched(), held, AROUND, known)
+        handled = handling.handle(self._wrapped_consumer(), held, CONTROL, known)
         if not handled.ended and not handled.lost:
             leases.commit(held.token, handled.failures)
-        self._note(handled, len(held.rows))
+        self._record(handled, len(held.rows))
 
-    def _handle_alone(self, alone: Alone) -> None:
-        outcome = retries.handle_alone(self._watched(), alone, AROUND)
+    def _handle_retry(self, retry: Alone) -> None:
+        outcome = retries.handle_alone(self._wrapped_consumer(), retry, CONTROL)
         if isinstance(outcome, handling.Handled):
-            return self._note(outcome, len(alone.backlog))
-        self.handled += outcome == "done"
+            return self._record(outcome, len(retry.backlog))
+        self.handled += outcome == RetryOutcome.DONE
         self._count(1)
-        return None if outcome in {"done", "waits"} else self._raise([(alone.position, outcome)])
+        return (
+            None if outcome in {RetryOutcome.DONE, RetryOutcome.WAITING} else self._raise([(retry.position, outcome)])
+        )
 
-    def _note(self, handled: handling.Handled, entries: int) -> None:
+    def _record(self, handled: handling.Handled, entries: int) -> None:
         self.handled += handled.entries
         self._count(entries)
         self._raise([(failure.position, failure.exception) for failure in handled.failures if failure.attempts])
 
-    def _watched(self) -> Consumer:
-        """Return the consumer with a handler that spares the transaction of the test, and whose errors are kept."""
+    def _wrapped_consumer(self) -> Consumer:
+        """Return a copy of the consumer whose handler records its exceptions and cannot break the test's transaction."""
         func: Callable[..., Any] = self.consumer.func
         if self.consumer.is_async:
-            # What async code does with the ORM comes back to this thread, and so to the connections of the test.
+            # async_to_sync() runs the handler's ORM calls in this thread, so they use the test's connections.
             func = async_to_sync(func)
 
-        def watched(argument: Any) -> Any:
+        def wrapper(argument: Any) -> Any:
             try:
                 return kept_apart(lambda: func(argument))
             except BaseException as error:
@@ -203,7 +216,7 @@ class _Following:
                     self.interrupted = error
                 raise
 
-        return replace(self.consumer, func=watched)
+        return replace(self.consumer, func=wrapper)
 
     def _raise(self, failed: list[tuple[int, str]]) -> None:
         if self.interrupted is not None:
@@ -212,63 +225,69 @@ class _Following:
             position, what = failed[0]
             groups.roll_forward([self.group.id])
             raise self.errors.get(position) or AssertionError(
-                f"{self.consumer.name} cannot handle the entry at {position}: {what}. Its row in pgbus_stream_exceptions "
-                "says why."
+                f"{self.consumer.name} could not handle the entry at position {position}: {what}. See its row in "
+                "pgbus_stream_exceptions for the reason."
             )
 
     def _count(self, runs: int) -> None:
         self.runs += runs
         if self.runs > self.limit:
             raise AssertionError(
-                f"consume_stream() has given {self.runs} entries to {self.consumer.name}, which are more than {self.limit}. "
-                "Does the handler append to the stream that it reads? Else pass a higher limit."
+                f"consume_stream() passed {self.runs} entries to {self.consumer.name}, more than the limit of "
+                f"{self.limit}. Does the handler append to the stream that it reads? If not, pass a higher limit."
             )
 
     # --- routing ------------------------------------------------------------------------------------------
 
     def _route(self) -> bool:
-        """Make messages of what is there; return whether there may be more."""
-        row, system = self._look()
+        """Route the available entries into queues, and return whether there may be more."""
+        row, system = self._probe()
         seen: list[Any] = []
         with transaction.atomic(using=database()):
-            moved = routing.route_here(self._noting(seen), self.group, self.fence, row.claimed, system=system)
+            moved = routing.route_here(
+                self._recording_consumer(seen), self.group, self.fence, row.claimed, system=system
+            )
         self.handled += sum(queue is not None for queue in seen)
         self._count(len(seen))
         return moved is not None and (moved[1] or moved[0] > row.claimed)
 
-    def _noting(self, seen: list[Any]) -> Consumer:
-        """Return the consumer with a function that notes for each entry where it goes; one that fails goes somewhere too."""
+    def _recording_consumer(self, seen: list[Any]) -> Consumer:
+        """
+        Return a copy of the consumer whose `route_to` appends the queue of each entry to `seen`.
+
+        If `route_to` raises, an Ellipsis is recorded, because the entry is still routed to the fallback queue.
+        """
         route = self.consumer.route_to
 
-        def noting(entry: Entry) -> Any:
+        def record_queue(entry: Entry) -> Any:
             seen.append(...)
             seen[-1] = route if isinstance(route, str) else cast(Callable[[Entry], Any], route)(entry)
             return seen[-1]
 
-        return replace(self.consumer, route_to=noting)
+        return replace(self.consumer, route_to=record_queue)
 
 
-def _is_inside() -> bool:
+def _in_atomic_block() -> bool:
     return bool(connections[database()].in_atomic_block)
 
 
-class _Around:
-    """What a worker gives to a run, as far as a test has it."""
+class _InlineControl:
+    """The run control for tests, which never stops or interrupts a handler."""
 
     def stopping(self) -> bool:
         """Return False."""
         return False
 
     def wait(self) -> bool:
-        """Wait a moment for keys that others hold."""
-        time.sleep(PAUSE)
+        """Sleep briefly while another range holds the keys."""
+        time.sleep(KEY_POLL_SECONDS)
         return True
 
     def limited(self, held: Range | Alone, timeout: float | None) -> AbstractContextManager[None]:
-        """Interrupt nothing."""
+        """Return a context manager that does nothing."""
         return nullcontext()
 
     awaited = limited
 
 
-AROUND: Final = _Around()
+CONTROL: Final = _InlineControl()

@@ -30,11 +30,13 @@ def test_a_group_that_is_not_there_cannot_be_paused_or_resumed(change):
     a_group(group="mail")
     a_group(group="balances")
     told, _keep = heard(signals.group_paused)
-    known = r"has no group 'post'\. A worker declares it .* This code has: ledger/balances, ledger/mail\.$"
+    known = (
+        r"has no group 'post'\. A group is created .* Groups declared in this project: ledger/balances, ledger/mail\.$"
+    )
     with pytest.raises(StreamDoesNotExist, match=known):
         change("ledger", "post")
     with pytest.raises(
-        StreamDoesNotExist, match=r"'legder' has no group 'mail'\. A worker declares it when it starts\.$"
+        StreamDoesNotExist, match=r"'legder' has no group 'mail'\. A group is created when a worker first runs it\.$"
     ):
         change("legder", "mail")
     assert not told

@@ -57,7 +57,7 @@ def at_once(error, entry):
 def test_a_group_whose_statements_fail_does_not_keep_others_waiting():
     broken = a_stream("broken")
     a_stream("sound", entries=3)
-    execute(f"ALTER TABLE pgbus_stream_{broken.id()} DROP CONSTRAINT {logs.READABLE}")
+    execute(f"ALTER TABLE pgbus_stream_{broken.id()} DROP CONSTRAINT {logs.TIMESTAMP_CONSTRAINT}")
     execute(f"INSERT INTO pgbus_stream_{broken.id()} (payload, appended_at) VALUES ('1', 'infinity')")
     a_group(takes_too, stream="broken")
     a_group(takes, stream="sound")

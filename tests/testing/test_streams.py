@@ -92,7 +92,7 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
     def test_a_handler_that_feeds_itself_is_found_out(self) -> None:
         self.append(99)
         with pytest.raises(
-            AssertionError, match=r"21 entries to helped/echo, which are more than 20\. Does the handler"
+            AssertionError, match=r"21 entries to helped/echo, more than the limit of 20\. Does the handler"
         ):
             consume_stream("helped", "echo", limit=20)
 
@@ -122,15 +122,17 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         assert streams.seen[-1] == ("single", 2)
 
     def test_a_stream_or_a_group_that_no_code_declares_is_named(self) -> None:
-        with pytest.raises(ValueError, match="the group 'nobody' of the stream 'helped'; there is .*helped/single"):
+        with pytest.raises(
+            ValueError, match="the group 'nobody' of the stream 'helped'. Declared consumers: .*helped/single"
+        ):
             consume_stream("helped", "nobody")
-        with pytest.raises(ValueError, match="no consumer for a group of the stream 'helpt'"):
+        with pytest.raises(ValueError, match="No consumer is declared for any group of the stream 'helpt'"):
             consume_stream("helpt")
 
     def test_a_group_that_would_refuse_to_work_says_so(self) -> None:
         consume_stream("helped", "single")
         Cursor.objects.update(epoch="of/another")
-        with pytest.raises(ConsumeRefused, match="helped/single: its cursor belongs to another log"):
+        with pytest.raises(ConsumeRefused, match="helped/single: the cursor does not match the stream"):
             consume_stream("helped", "single")
 
     async def test_from_asynchronous_code(self) -> None:
@@ -208,7 +210,7 @@ class Failing(_Declared, TestCase):
     def test_an_entry_that_cannot_be_read_is_said(self) -> None:
         with connection.cursor() as db:
             db.execute(f"INSERT INTO pgbus_stream_{self.helped.id()} (payload) VALUES (%s)", ["1" * 5000])
-        with pytest.raises(AssertionError, match="helped/single cannot handle the entry at"):
+        with pytest.raises(AssertionError, match="helped/single could not handle the entry at"):
             consume_stream("helped", "single")
 
 

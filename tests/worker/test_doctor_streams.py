@@ -117,7 +117,7 @@ def test_a_group_that_refuses_is_named_with_the_way_out(look: Look) -> None:
     Cursor.objects.update(epoch="another/1")
     grade, said = only(look(), "refuses")
     assert grade == Grade.FAIL
-    assert "ledger/totals refuses to work: its cursor belongs to another log" in said
+    assert "ledger/totals refuses to work: the cursor does not match the stream" in said
     assert "--repair-cursor ledger/totals" in said
 
 
@@ -291,7 +291,8 @@ def test_what_a_repair_cannot_put_right_is_said(refusing: Claimer) -> None:
     execute(f"TRUNCATE {log(Stream('ledger'))} RESTART IDENTITY")
     said = repair("ledger/totals", "--force")
     assert (
-        "It refuses still: it has claimed up to 2, and the log has handed out 0 positions only. Rewind it to 0" in said
+        "It refuses still: the group has claimed up to position 2, but the stream ends at position 0. "
+        "Rewind the group to 0" in said
     )
 
 

@@ -78,7 +78,7 @@ class Storm:
         workers = [self._start() for _ in range(self.plan.consumers)]
         for worker in workers:
             worker.ready()
-        before, appending.STATEMENT = appending.STATEMENT, COPY_ABOVE  # type: ignore[misc]
+        before, appending.MAX_INSERT_ENTRIES = appending.MAX_INSERT_ENTRIES, COPY_ABOVE  # type: ignore[misc]
         producers = [
             Producer(number, self.plan.seed, self._server, self.log, model, lambda: self._pace)
             for number in range(1, self.plan.producers + 1)
@@ -96,7 +96,7 @@ class Storm:
             self.found.seconds = time.monotonic() - began
             self.settle()
         finally:
-            appending.STATEMENT = before  # type: ignore[misc]
+            appending.MAX_INSERT_ENTRIES = before  # type: ignore[misc]
             for producer in producers:
                 producer.stopping.set()
         for worker in workers:

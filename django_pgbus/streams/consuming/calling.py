@@ -28,45 +28,50 @@ from django_pgbus.tasks.execution.failures import Described, Scrub, describe
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
-STANDBY: Final = "25006"  # the server may only be read any more, on a connection that is still open
-LOOK_AT_LEASE: Final = 0.05  # seconds between two looks whether an async run has lost it
+# The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed
+# open.
+READ_ONLY_SQLSTATE: Final = "25006"
+# How often the lease is checked while an async handler runs.
+LEASE_CHECK_SECONDS: Final = 0.05
 # The modules whose frames are left out at the top of a stored traceback.
 OUR_FRAMES: Final = (__name__, "django_pgbus.streams.consuming.handling", "django_pgbus.streams.consuming.retries")
 
 
 class Surroundings(Protocol):
-    """What the worker gives to a run."""
+    """The interface through which the worker stops, interrupts and times a running handler."""
 
     def stopping(self) -> bool:
-        """Return whether to begin nothing more."""
+        """Return whether the worker is shutting down, so that no further handler call may start."""
 
     def wait(self) -> bool:
-        """Wait a moment; return False if the process stops."""
+        """Sleep briefly. Return False if the worker is shutting down."""
 
     def limited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
-        """Interrupt the run inside when its time is over or its lease is lost."""
+        """Return a context manager that interrupts a sync handler when it times out or its lease is lost."""
 
     def awaited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
-        """Count the async run inside as stuck if it goes on for long after its time is over."""
+        """Return a context manager that reports an async handler as stuck if it runs long past its timeout."""
 
 
-def call(consumer: Consumer, entries: Sequence[Entry], held: Range | Alone, around: Surroundings) -> None:
-    """Call the handler with a batch or its one entry, as it takes them; raises what it raises."""
+def call(consumer: Consumer, entries: Sequence[Entry], held: Range | Alone, control: Surroundings) -> None:
+    """Call the handler with a list of entries, or with one entry if it has no `batch_size`. Its exceptions propagate."""
     argument = entries[0] if consumer.batch_size is None else list(entries)
-    context = copy_context()  # What one call activates, a tenant or a time zone, is not there for the next.
+    context = copy_context()  # Keeps context variables, such as a tenant or time zone, from leaking into the next call.
     with as_it_was(database()):
         if consumer.is_async:
-            with around.awaited(held, consumer.timeout):
-                context.run(async_to_sync(_within), consumer, lambda: consumer.func(argument), held)
+            with control.awaited(held, consumer.timeout):
+                context.run(async_to_sync(_await_handler), consumer, lambda: consumer.func(argument), held)
             return
-        with around.limited(held, consumer.timeout):
+        with control.limited(held, consumer.timeout):
             returned = context.run(consumer.func, argument)
         if returned is not None:
-            _finish(consumer, returned, held, around, context)
+            _await_result(consumer, returned, held, control, context)
 
 
-def _finish(consumer: Consumer, returned: Any, held: Range | Alone, around: Surroundings, context: Context) -> None:
-    """Await the coroutine that a plain decorator around an async handler returns; raise TypeError for a generator."""
+def _await_result(
+    consumer: Consumer, returned: Any, held: Range | Alone, control: Surroundings, context: Context
+) -> None:
+    """Await the result if a sync decorator around an async handler returned a coroutine. Raise TypeError for a generator."""
     if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
         raise TypeError(f"{consumer.path} returned a generator, so none of its code ran. Remove the yield.")
     if not inspect.iscoroutine(returned):
@@ -74,47 +79,55 @@ def _finish(consumer: Consumer, returned: Any, held: Range | Alone, around: Surr
     if consumer.transactional:
         returned.close()
         raise TypeError(f"{consumer.path} returned a coroutine. An async handler cannot be transactional.")
-    with around.awaited(held, consumer.timeout):
-        context.run(async_to_sync(_within), consumer, lambda: returned, held)
+    with control.awaited(held, consumer.timeout):
+        context.run(async_to_sync(_await_handler), consumer, lambda: returned, held)
 
 
-async def _within(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | Alone) -> None:
-    """Await the handler; it is cancelled when its time is over or its lease is lost."""
+async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | Alone) -> None:
+    """Await the handler, and cancel it if it times out or its lease is lost."""
     limit = asyncio.timeout(consumer.timeout)
 
-    async def end_when_lost() -> None:
-        while not held.is_lost:  # noqa: ASYNC110  (another thread sets it, or the clock)
-            await asyncio.sleep(LOOK_AT_LEASE)
+    async def cancel_when_lost() -> None:
+        while not held.is_lost:  # noqa: ASYNC110  (depends on another thread and on the clock)
+            await asyncio.sleep(LEASE_CHECK_SECONDS)
         if not limit.expired():
             limit.reschedule(0.0)
             scope.stop()
 
-    watching = asyncio.create_task(end_when_lost())
+    watcher = asyncio.create_task(cancel_when_lost())
     try:
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
     except Exception as error:
-        if watching.done():  # Not `is_lost`: a beat may have renewed it since.
-            raise TaskSuperseded("Its lease is lost.") from error
+        if watcher.done():  # Do not check `is_lost` again: a heartbeat may have renewed the lease since.
+            raise TaskSuperseded("The handler was cancelled because its lease was lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):
-            raise TaskTimeout(f"It ran for more than {consumer.timeout:g} seconds.") from error
+            raise TaskTimeout(f"The handler ran for more than {consumer.timeout:g} seconds.") from error
         raise
     finally:
-        watching.cancel()
+        watcher.cancel()
 
 
 def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:
-    """Return the entry, or raise InvalidPayload."""
+    """Build an `Entry` from a database row. Raises InvalidPayload if the payload cannot be decoded."""
     return Entry(stream, row[0], payload.decode_value(row[2]), row[1], attempt)
 
 
 def lost_transaction(error: BaseException, session: Any) -> bool:
-    """Return whether the transaction of a run is lost with its connection; a handler may lose those to other servers too."""
-    return is_connection_loss(error) and (session is None or session.closed or sqlstate(error) == STANDBY)
+    """
+    Return whether `error` means that the connection of the handler's transaction, `session`, was lost.
+
+    A connection error alone does not prove that, because the handler may also use other databases.
+    """
+    return is_connection_loss(error) and (session is None or session.closed or sqlstate(error) == READ_ONLY_SQLSTATE)
 
 
 def scrub_of(consumer: Consumer, row: Row) -> Scrub | None:
-    """Return what masks the sensitive values of an entry as it is stored: the handler may have changed its copy."""
+    """
+    Return a function that masks the entry's sensitive values in a string, or None if no keys are sensitive.
+
+    The values come from the stored payload, because the handler may have changed its copy.
+    """
     if not consumer.sensitive:
         return None
 
@@ -128,7 +141,7 @@ def scrub_of(consumer: Consumer, row: Row) -> Scrub | None:
 
 
 def described(consumer: Consumer, row: Row, error: BaseException) -> Described:
-    """Return the failure of an entry as it is stored and logged."""
+    """Describe an entry's exception for storage and logging, with sensitive values masked."""
     return describe(error, *OUR_FRAMES, scrub=scrub_of(consumer, row))
 
 

@@ -1,9 +1,12 @@
 """
-Which positions of a log are settled: nothing at or below can still appear. The proof: docs/architecture/streams.md.
+Work out which positions of a stream are final, so that a group can move past gaps without skipping an entry.
 
-An observation is the head of the log, and a transaction id taken by a later statement. Any snapshot whose `xmin` has
-reached that id proves it. Observations are kept until they are proven: one that a newer one replaces with each poll
-never gets old enough while transactions overlap.
+A position is final once the transaction that took it has ended. To prove that, a worker makes an *observation*: it
+reads the stream's head (the last issued position), and takes a transaction id in a later statement. Once the `xmin` of
+any snapshot has reached that id, all positions up to that head are final. docs/architecture/streams.md has the proof.
+
+Observations are kept until they are proven. If each poll replaced the previous observation, none would ever become old
+enough while transactions overlap.
 """
 
 from __future__ import annotations
@@ -17,32 +20,40 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import sql
 
-FENCE: Final = 1  # the version of this rule; cursors left by another are refused
-RING: Final = 64  # observations that wait for their proof
+# The version of the rule above. Workers halt a group whose cursor was written with another version.
+FENCE: Final = 1
+# The most unproven observations that a worker keeps for one stream.
+MAX_OBSERVATIONS: Final = 64
 
 
 @dataclass(slots=True)
 class Fence:
-    """What one worker knows about one log; forgotten with the connection it was learnt on."""
+    """One worker's knowledge of which positions of a stream are final. It is discarded when the connection changes."""
 
-    server: str | None = None  # where it is learnt (`sql.SERVER`): no other server accepts a claim with it
-    head: int = 0  # the highest that any statement has seen
-    settled: int = 0  # proven
-    passable: int = 0  # proven, and since then nobody was seen to attach a partition: holes up to here may be passed
+    # The server that these values came from (`sql.SERVER`). Claims based on them do nothing on any other server.
+    server: str | None = None
+    head: int = 0  # The highest issued position that this worker has seen.
+    settled: int = 0  # All positions up to this one are proven to be final.
+    # Claims may pass gaps up to this position: it is final, and no partition was being attached after the proof.
+    passable: int = 0
     observations: list[tuple[int, int]] = field(default_factory=list)  # (head, xid), both ascending
 
     def observe(self, head: int, xid: int) -> None:
         """
-        Note a head, and the id that a later statement took.
+        Record an observation: the stream's head, and a transaction id taken by a later statement.
 
-        When the ring is full the newest observation is not kept: those that are there get older, and are proven first.
+        If the list is full, the new observation is dropped. The older ones are kept because they will be proven sooner.
         """
         newest = self.observations[-1][0] if self.observations else self.settled
-        if head > newest and len(self.observations) < RING:
+        if head > newest and len(self.observations) < MAX_OBSERVATIONS:
             self.observations.append((head, xid))
 
     def prove(self, xmin: int, *stored: tuple[int, int | None]) -> None:
-        """Take what a snapshot with this xmin proves of the ring, and of (head, xid) pairs that others have made."""
+        """
+        Mark positions as final for each observation whose transaction id is at or below a snapshot's `xmin`.
+
+        `stored` holds further (head, xid) observations, which any worker may have saved in the cursor.
+        """
         for head, xid in (*self.observations, *stored):
             if xid is not None and xid <= xmin and head > self.settled:
                 self.settled = head
@@ -50,34 +61,32 @@ class Fence:
 
     @property
     def wants_more(self) -> bool:
-        """Return whether the head is beyond all that is being waited for."""
+        """Return whether a new observation is useful: the head is past the newest one, and the list is not full."""
         newest = self.observations[-1][0] if self.observations else self.settled
-        return self.head > newest and len(self.observations) < RING
+        return self.head > newest and len(self.observations) < MAX_OBSERVATIONS
 
     def forget(self) -> None:
-        """Know nothing: the log, or the connection, is another."""
+        """Discard all observations and proofs, because the stream's table or the connection has changed."""
         self.head = self.settled = self.passable = 0
         self.observations.clear()
 
 
 def check_session() -> str:
     """
-    Return the system identifier of this server, or raise ConsumeRefused saying why nothing is consumed on this connection.
+    Return the server's system identifier, or raise ConsumeRefused if this connection cannot consume streams.
 
-    Positions are settled on the primary only, and by an id that is younger than what was observed: never inside a
-    transaction that began before.
+    Only the primary can prove that positions are final. The proof also needs a transaction id that is newer than the
+    observed head, so it cannot be made inside a transaction that began earlier.
     """
     connection = connections[database()]
     if connection.in_atomic_block or not connection.get_autocommit():
         raise ConsumeRefused(
-            "A stream cannot be consumed inside atomic() or with autocommit off: what is settled is proven by a transaction "
-            "that begins with the claim. In tests use django_pgbus.testing.consume_stream()."
+            "A stream cannot be consumed inside atomic() or with autocommit off, because each claim must start a new "
+            "transaction. In tests, use django_pgbus.testing.consume_stream()."
         )
     session: Any = sql.SESSION.row()
     if session.standby:
-        raise ConsumeRefused(
-            "A stream is consumed on the primary: this connection leads to a standby, where nothing can be claimed."
-        )
+        raise ConsumeRefused("A stream must be consumed on the primary, but this connection leads to a standby.")
     if session.wrote:
-        raise ConsumeRefused("A stream cannot be consumed in a transaction that has written before.")
+        raise ConsumeRefused("A stream cannot be consumed in a transaction that has already written to the database.")
     return str(session.system)

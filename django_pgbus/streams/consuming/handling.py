@@ -1,9 +1,11 @@
 """
-Run the handler of a group over a range, or over the backlog of a key.
+Run a group's handler over a range of entries, or over the backlog of a key.
 
-What fails never stops the rest of its range: a batch that fails is tried entry by entry, and an entry that fails becomes
-one on its own. A transactional handler runs in the transaction that ends its range, whose last statement is fenced by
-the lease: who has lost it rolls back all that the handler wrote.
+A failure never stops the rest of the range. If a batch fails, its entries are tried one at a time, and each entry that
+still fails becomes a retry entry.
+
+A transactional handler runs in the transaction that ends the range. The last statement of that transaction checks the
+lease. If the worker has lost the lease, everything that the handler wrote is rolled back.
 """
 
 from __future__ import annotations
@@ -45,50 +47,59 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution import backoff
 
-CONFLICTS: Final = 3  # runs of a transaction that PostgreSQL ended in favour of another one
-PATIENCE: Final = 2.0  # seconds that a range waits for keys of a lower one; then its entries wait on their own
+# How often a transaction is repeated after PostgreSQL aborts it because of a conflict with another transaction.
+MAX_CONFLICT_RETRIES: Final = 3
+# How long a range waits for a lower range that has the same keys. After that, the blocked entries become retry entries.
+PATIENCE: Final = 2.0
 
 
 class LeaseLost(Exception):
-    """The lease of a run was lost; everything its transaction wrote is rolled back."""
+    """The worker lost its lease while handling entries. The handler's transaction, if any, is rolled back."""
 
 
 @dataclass(slots=True, kw_only=True)
 class Handled:
-    """What became of a range: done up to `upto` but for `failures`; `ended` if that is committed already."""
+    """
+    The outcome of handling a range or a backlog.
+
+    All entries up to position `upto` were handled, except for `failures`. `ended` is true if the outcome is already
+    committed. `lost` is true if the lease was lost.
+    """
 
     upto: int
     failures: list[Failure] = field(default_factory=list)
     entries: int = 0
     ended: bool = False
     lost: bool = False
-    unknown: bool = False  # the connection was lost with the commit: look whether the lease is there
+    unknown: bool = False  # The connection was lost, perhaps during the commit. Check whether the lease exists.
 
 
 class Run:
-    """Entries that are held together, and their handler: a range, or the backlog of a key."""
+    """Calls the handler for the entries under one lease (a range, or the backlog of a key) and collects the failures."""
 
     def __init__(
         self,
         consumer: Consumer,
         held: Range | Alone,
         rows: Sequence[Row],
-        around: Surroundings,
+        control: Surroundings,
         known_keys: dict[int, str | None],
     ) -> None:
         self.consumer = consumer
         self.held = held
-        self.around = around
+        self.control = control
         self.keys = known_keys
         self.rows = {row[0]: row for row in rows}
         self.low, self.high = (held.low, held.high) if isinstance(held, Range) else (rows[0][0] - 1, rows[-1][0])
         self.failures: dict[int, Failure] = {}
         self.failed_keys: set[str] = set()
         self.handled = 0
-        self.failed_at_commit = False  # by a deferred constraint, say: no entry's failure unless each is checked
-        self.stopped_at: int | None = None  # the first position that was not begun
+        # True if the commit itself failed, for example on a deferred constraint. Constraints are then checked after
+        # each entry to find the one that is responsible.
+        self.failed_at_commit = False
+        self.stopped_at: int | None = None  # The first position that was not started.
 
-    # --- what became of it ----------------------------------------------------------------------------
+    # --- outcome --------------------------------------------------------------------------------------------
 
     def result(self, **more: Any) -> Handled:
         """Return the outcome so far."""
@@ -97,15 +108,15 @@ class Run:
         return Handled(upto=upto, failures=failures, entries=self.handled, **more)
 
     def end(self, result: Handled) -> bool:
-        """Enter what became of it; return False if its lease was lost."""
+        """Store the outcome and end the lease. Return False if the lease was lost."""
         if isinstance(self.held, Alone):
             return retry_entries.end_backlog(self.held, result.upto, result.failures)
         if self.stopped_at is None:
             return leases.commit(self.held.token, result.failures)
         return leases.hand_back(self.held.token, result.upto, result.failures)
 
-    def forget(self) -> None:
-        """Begin anew: a transaction was rolled back."""
+    def reset(self) -> None:
+        """Reset the outcome after the transaction was rolled back."""
         self.failures.clear()
         self.failed_keys.clear()
         self.handled = 0
@@ -131,37 +142,38 @@ class Run:
             self.failed_keys.add(key)
 
     def defer(self, entry: Entry) -> None:
-        """Let an entry wait on its own for one of its key."""
+        """Postpone an entry as a retry entry, because an earlier entry with the same key is unfinished."""
         key = self.keys[entry.position]
         self.failures[entry.position] = Failure(position=entry.position, attempts=0, delay=0.0, key=key)
 
     # --- running --------------------------------------------------------------------------------------
 
-    def check(self) -> None:
-        """Begin nothing more of a range that another may have: raises LeaseLost."""
+    def check_lease(self) -> None:
+        """Raise LeaseLost if another worker may have taken over these entries."""
         if self.held.is_lost:
             raise LeaseLost
 
     def entries(self) -> list[Entry]:
-        """Return the entries that can be read; what cannot has failed."""
-        readable_ones = []
+        """Decode and return the entries. An entry that cannot be decoded is recorded as a failure instead."""
+        decoded = []
         for row in self.rows.values():
             try:
-                readable_ones.append(entry_of(self.consumer.stream, row))
+                decoded.append(entry_of(self.consumer.stream, row))
             except Exception as error:
                 self.fail(Entry(self.consumer.stream, row[0], None, row[1]), error)
-        return readable_ones
+        return decoded
 
-    def anew(self, entries: Sequence[Entry]) -> list[Entry]:
-        """Return them as they are stored: a run that failed may have changed their payloads."""
+    def decode_again(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Decode these entries again, because a failed handler call may have modified their payloads."""
         return [entry_of(self.consumer.stream, self.rows[entry.position]) for entry in entries]
 
     def one_by_one(self, entries: Sequence[Entry], *, savepoints: bool = False) -> None:
-        """Call the handler with each entry, until the process stops or the database is lost."""
-        away = False  # Without the database each of the others would fail as well: another range begins with them.
+        """Call the handler with each entry in turn, until the worker shuts down or the database connection is lost."""
+        # After a connection loss the remaining entries would fail too, so they are left for a later claim.
+        connection_lost = False
         for entry in entries:
-            self.check()
-            if self.stopped_at is not None or away or self.around.stopping():
+            self.check_lease()
+            if self.stopped_at is not None or connection_lost or self.control.stopping():
                 self.stopped_at = min(self.stopped_at or entry.position, entry.position)
                 return
             if self.keys.get(entry.position) in self.failed_keys:
@@ -169,10 +181,12 @@ class Run:
                 continue
             try:
                 with transaction.atomic(using=database()) if savepoints else contextlib.nullcontext():
-                    call(self.consumer, [entry], self.held, self.around)
+                    call(self.consumer, [entry], self.held, self.control)
                     if savepoints:
-                        _check_unspoilt()
-                    if savepoints and self.failed_at_commit:  # Only then: it defers all that can be deferred.
+                        _check_not_broken()
+                    # Only check after a failed commit, because check_constraints() leaves all deferrable constraints
+                    # deferred.
+                    if savepoints and self.failed_at_commit:
                         connections[database()].check_constraints()
             except TaskSuperseded as error:
                 raise LeaseLost from error
@@ -180,14 +194,14 @@ class Run:
                 if self.consumer.transactional and (
                     not savepoints or is_conflict(error) or lost_transaction(error, connections[database()].connection)
                 ):
-                    raise  # Its transaction is spoilt.
+                    raise  # The whole transaction must be rolled back.
                 self.fail(entry, error)
-                away = is_connection_loss(error)
+                connection_lost = is_connection_loss(error)
             else:
                 self.handled += 1
 
-    def all_at_once(self, entries: Sequence[Entry]) -> None:
-        """Run batches; one that fails is tried entry by entry."""
+    def in_batches(self, entries: Sequence[Entry]) -> None:
+        """Call the handler with the entries in batches. The entries of a failed batch are tried one at a time."""
         if self.consumer.batch_size is None:
             return self.one_by_one(entries)
         for batch in _batches(self.consumer, entries):
@@ -205,16 +219,16 @@ class Run:
         """Call the handler with one batch."""
         if len(entries) == 1:
             return self.one_by_one(entries)
-        if self.stopped_at is not None or self.around.stopping():
+        if self.stopped_at is not None or self.control.stopping():
             self.stopped_at = min(self.stopped_at or entries[0].position, entries[0].position)
             return None
-        self.check()
+        self.check_lease()
         try:
-            call(self.consumer, entries, self.held, self.around)
+            call(self.consumer, entries, self.held, self.control)
         except TaskSuperseded as error:
             raise LeaseLost from error
         except BaseException:
-            self.one_by_one(self.anew(entries))
+            self.one_by_one(self.decode_again(entries))
         else:
             self.handled += len(entries)
         return None
@@ -222,45 +236,49 @@ class Run:
 
 @traced
 def handle(
-    consumer: Consumer, held: Range, around: Surroundings, known_keys: dict[int, str | None] | None = None
+    consumer: Consumer, held: Range, control: Surroundings, known_keys: dict[int, str | None] | None = None
 ) -> Handled:
-    """Run the handler over a range and return what became of it; `known_keys` are its entries' keys, if it has one."""
-    run = Run(consumer, held, held.rows, around, known_keys or {})
+    """Run the handler over a range and return the outcome. For a group with `key`, `known_keys` maps positions to keys."""
+    run = Run(consumer, held, held.rows, control, known_keys or {})
     try:
         entries = run.entries()
         if consumer.transactional:
-            return in_transaction(run, _free(run, entries))
+            return in_transaction(run, _wait_for_keys(run, entries))
         if consumer.key is None:
             if entries:
-                run.all_at_once(entries)
+                run.in_batches(entries)
         else:
-            _in_order(run, entries)
+            _handle_in_key_order(run, entries)
         return run.result()
     except LeaseLost:
         return Handled(upto=held.low, lost=True)
 
 
-def _in_order(run: Run, entries: list[Entry]) -> None:
-    """Run what nobody is ahead with, then what waits for a lower range; what waits too long waits on its own."""
+def _handle_in_key_order(run: Run, entries: list[Entry]) -> None:
+    """
+    Handle a range in key order: first the entries whose keys are free, then those that wait for a lower range.
+
+    An entry that waits too long, or that waits for a retry entry, becomes a retry entry itself.
+    """
     rest = entries
     deadline = time.monotonic() + PATIENCE
     while rest:
         blocked = keys.blocked(run.held.group, run.low, _keys_of(run, rest), first=min(run.rows))
-        over = time.monotonic() > deadline
+        timed_out = time.monotonic() > deadline
         now, later = [], []
         for entry in rest:
             key = run.keys.get(entry.position)
             if key is None or key not in blocked:
                 now.append(entry)
-            elif key in blocked.by_exception or over:
+            elif key in blocked.by_retry_entry or timed_out:
                 run.defer(entry)
             else:
                 later.append(entry)
         if now:
-            run.all_at_once(now)
+            run.in_batches(now)
         if run.stopped_at is not None:
             return _stop_before(run, later)
-        if later and not run.around.wait():
+        if later and not run.control.wait():
             return _stop_before(run, later)
         rest = later
     return None
@@ -268,22 +286,27 @@ def _in_order(run: Run, entries: list[Entry]) -> None:
 
 def _stop_before(run: Run, later: Sequence[Entry]) -> None:
     """
-    Leave what was not begun to another worker; what was handled above that is handled again.
+    Stop the range at its first unstarted entry, and leave the rest to another worker.
 
-    Entries of a key stay in their order: those of one key were either all begun, or none of them.
+    Entries above that position that were already handled will be handled again. Key order is preserved, because the
+    entries of one key were either all started or all still waiting.
     """
     positions = [entry.position for entry in later] + ([run.stopped_at] if run.stopped_at is not None else [])
     run.stopped_at = min(positions, default=run.stopped_at)
 
 
-def _free(run: Run, entries: list[Entry]) -> list[Entry]:
-    """Return what may be handled in one transaction; what is still waiting for a key after a moment waits on its own."""
+def _wait_for_keys(run: Run, entries: list[Entry]) -> list[Entry]:
+    """
+    Wait briefly for lower ranges that have the same keys, and return the entries that can now run in one transaction.
+
+    Entries whose keys are still blocked become retry entries.
+    """
     if run.consumer.key is None:
         return entries
     deadline = time.monotonic() + PATIENCE
     while True:
         blocked = keys.blocked(run.held.group, run.low, _keys_of(run, entries), first=min(run.rows, default=0))
-        if not blocked.by_range or time.monotonic() > deadline or not run.around.wait():
+        if not blocked.by_range or time.monotonic() > deadline or not run.control.wait():
             break
     for entry in entries:
         if run.keys.get(entry.position) in blocked:
@@ -292,32 +315,36 @@ def _free(run: Run, entries: list[Entry]) -> list[Entry]:
 
 
 def in_transaction(run: Run, entries: list[Entry]) -> Handled:
-    """Run and end the range in one transaction, first all at once, then with a savepoint for each entry."""
+    """
+    Run the handler and end the lease in one transaction.
+
+    If that fails, repeat it with a savepoint around each entry, so that only the failing entries are rolled back.
+    """
     before = dict(run.failures)
-    alone = run.consumer.batch_size is not None and len(entries) < 2
+    per_entry = run.consumer.batch_size is not None and len(entries) < 2
     conflicts = 0
     while True:
-        run.forget()
+        run.reset()
         run.failures.update(before)
-        session, commits, committed = None, False, threading.Event()
+        session, reached_commit, committed = None, False, threading.Event()
         try:
             with transaction.atomic(using=database()):
                 session = connections[database()].connection
                 transaction.on_commit(committed.set, using=database())
-                if entries and (alone or run.consumer.batch_size is None):
-                    run.one_by_one(entries, savepoints=alone)
-                elif entries and run.around.stopping():
+                if entries and (per_entry or run.consumer.batch_size is None):
+                    run.one_by_one(entries, savepoints=per_entry)
+                elif entries and run.control.stopping():
                     run.stopped_at = entries[0].position
                 elif entries:
                     for batch in _batches(run.consumer, entries):
-                        run.check()
-                        call(run.consumer, batch, run.held, run.around)
+                        run.check_lease()
+                        call(run.consumer, batch, run.held, run.control)
                     run.handled = len(entries)
                 result = run.result(ended=True)
                 if not run.end(result):
                     raise LeaseLost
                 keep_hooks_apart(connections[database()], partial(hook_failed, run.consumer, run.rows.values()))
-                commits = True
+                reached_commit = True
             return result
         except TaskSuperseded as error:
             raise LeaseLost from error
@@ -330,27 +357,27 @@ def in_transaction(run: Run, entries: list[Entry]) -> Handled:
             if lost_transaction(error, session):
                 connections[database()].close()
                 return Handled(upto=run.low, unknown=True)
-            entries = run.anew(entries)
-            if is_conflict(error) and conflicts < CONFLICTS:
+            entries = run.decode_again(entries)
+            if is_conflict(error) and conflicts < MAX_CONFLICT_RETRIES:
                 conflicts += 1
                 continue
-            if alone and (run.failed_at_commit or not commits):
-                raise  # Not of an entry: those were caught.
-            alone, run.failed_at_commit = True, commits
+            if per_entry and (run.failed_at_commit or not reached_commit):
+                raise  # No single entry caused this error: those errors were caught at their savepoints.
+            per_entry, run.failed_at_commit = True, reached_commit
 
 
 def _batches(consumer: Consumer, entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
-    """Return batches of the size that the code says now: a range may have been claimed when it was larger."""
+    """Split entries into batches of the current `batch_size`. The range may have been claimed with a larger size."""
     size = consumer.batch_size or 1
     return (entries[start : start + size] for start in range(0, len(entries), size))
 
 
-def _check_unspoilt() -> None:
-    """Raise TransactionManagementError where Django would roll back in silence."""
+def _check_not_broken() -> None:
+    """Raise TransactionManagementError if the transaction is broken, since Django would roll it back without an error."""
     if connections[database()].needs_rollback:
         raise TransactionManagementError(
-            "A query of the handler failed, and it went on: nothing that it wrote can be kept. Put what may fail into an "
-            "atomic() of its own."
+            "The handler caught a database error and continued, so all of its writes must be rolled back. Wrap "
+            "queries that may fail in their own atomic() block."
         )
 
 
@@ -359,10 +386,10 @@ def _check_unspoilt() -> None:
 
 def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
     """
-    Return the key of each entry by its position.
+    Call the group's `key` function for each entry, and return the keys by position.
 
-    Where the function raises, or returns what cannot be a key, the entry has none: it waits for nobody, and
-    `key_broken` is sent.
+    If the function raises or returns an invalid key, the `key_broken` signal is sent and the entry gets no key, so it
+    is not ordered.
     """
     assert consumer.key is not None
     found: dict[int, str | None] = {}
@@ -372,7 +399,7 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
             try:
                 value = consumer.key(entry_of(consumer.stream, row))
                 found[row[0]] = None if value is None else _checked_key(str(value))
-            except BaseException as error:  # It may even exit.
+            except BaseException as error:  # Includes SystemExit.
                 found[row[0]] = None
                 broken.append((row[0], described(consumer, row, error).exc_info))
     for position, reason in broken:
@@ -383,7 +410,7 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
 def _checked_key(key: str) -> str:
     if problem := why_unusable(key):
         raise InvalidKey(f"The key of an entry {problem}.")
-    # A key that the database's encoding lacks would fail each claim of its range.
+    # Replace characters that the database encoding cannot store. They would make every claim of the range fail.
     return stored(key if first_missing(key) is None else storable(key))
 
 

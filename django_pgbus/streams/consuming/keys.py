@@ -1,4 +1,4 @@
-"""Order within a key: who is ahead with it, in an open range below or with an entry that is not done with."""
+"""Keep entries with the same key in order: record the keys of each leased range, and find the keys that must wait."""
 
 from __future__ import annotations
 
@@ -10,29 +10,30 @@ from django_pgbus.streams.consuming.leases import GroupId
 
 
 @dataclass(slots=True)
-class Blocked:
-    """Keys that somebody is ahead with: by an entry that is not done with (it may take long), or by an open range."""
+class BlockedKeys:
+    """The keys that must wait: for an earlier retry entry (which may take long), or for a lower leased range."""
 
-    by_exception: set[str] = field(default_factory=set)
+    by_retry_entry: set[str] = field(default_factory=set)
     by_range: set[str] = field(default_factory=set)
 
     def __contains__(self, key: object) -> bool:
-        return key in self.by_exception or key in self.by_range
+        return key in self.by_retry_entry or key in self.by_range
 
 
 def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
-    """Enter the keys of a range, in the transaction that has just claimed it."""
+    """Record the keys of a range. Call this in the transaction that claimed the range."""
     sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 
-def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> Blocked:
+def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> BlockedKeys:
     """
-    Return which of these keys somebody is ahead with, seen from a range that begins after `low`.
+    Return which of these keys must wait before the range that starts after `low` may handle them.
 
-    Between that and its `first` entry there may be dead letters of entries that the log has dropped, and a rewind has kept.
+    `first` is the position of the range's first entry. Retry entries are compared with `first`, not `low`, because a
+    rewind can keep dead letters between the two whose entries retention has removed from the stream.
     """
-    found = Blocked()
+    found = BlockedKeys()
     if wanted := sorted(set(keys)):
-        for key, by_exception in sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=wanted):
-            (found.by_exception if by_exception else found.by_range).add(key)
+        for key, by_retry_entry in sql.BLOCKED_KEYS.tuples(group=group.id, low=low, first=first, keys=wanted):
+            (found.by_retry_entry if by_retry_entry else found.by_range).add(key)
     return found

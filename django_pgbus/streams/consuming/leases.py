@@ -1,7 +1,8 @@
 """
-Ranges: claimed, renewed, claimed again from who fell silent, committed under their token.
+Claim, renew, reclaim and commit ranges of stream entries.
 
-A range is (low, high]. Its token is made by who asks for it, so an answer that is lost with the connection is looked up.
+A range covers the positions (low, high] and is leased under a token. The worker generates the token before it claims,
+so it can look the lease up if the reply is lost with the connection.
 """
 
 from __future__ import annotations
@@ -22,54 +23,71 @@ from django_pgbus.streams.partitions import is_alone
 
 Row = tuple[int, int, str]  # position, microseconds since 1970, payload
 
-TAKEN_APART_AFTER: Final = 3  # claims of one range that were not committed
-Held = tuple[int | None, uuid.UUID]  # the id of an entry on its own, or None for a range, and its token
+# A range that was claimed this many times without being committed is split into retry entries.
+TAKEN_APART_AFTER: Final = 3
+# Identifies a lease: the id of a retry entry (None for a range), and the token.
+Held = tuple[int | None, uuid.UUID]
 
 _position = itemgetter(0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupId:
-    """Where the numbers of a group stand: ids of its row and of its stream's, and how its log is partitioned."""
+    """The database ids of a consumer group and its stream, and the stream's partition size."""
 
     id: int
     stream: int
     partition_size: int
 
     def upper(self, low: int, limit: int) -> int:
-        """Return how far a claim of so many entries looks from `low`: to the end of a partition, and through few of them."""
+        """
+        Return the highest position that a claim of `limit` entries after `low` scans.
+
+        The bound is the end of a nearby partition, so that the claim reads only a few partitions.
+        """
         return ((low + 1 + 2 * limit) // self.partition_size + 1) * self.partition_size - 1
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Lease:
     """
-    What this process holds under a token: a range, a single entry, or the backlog of a key.
+    The base class for what a worker leases under a token: a range, a retry entry, or the backlog of a key.
 
-    All three follow one rule. No handler call begins once the lease `is_lost`, an outcome is written only under the token
-    (`settle`), and a failure is announced only if it was written. Tokens are random, so no other server issues one again.
+    The same rules apply to all three:
+
+    - No handler call starts once `is_lost` is true.
+    - An outcome is written only if the token still matches (see `settle()`).
+    - The signal for a failure is sent only if the failure was written.
+
+    Tokens are random, so a server cannot issue the same token again after a failover.
     """
 
     group: GroupId
     token: uuid.UUID
-    confirmed_at: float = 0.0  # by the monotonic clock, before the last statement that set or renewed it was sent
-    lasts: float = float("inf")  # seconds from then
+    # The monotonic time just before the worker sent the last statement that created or renewed the lease.
+    confirmed_at: float = 0.0
+    lasts: float = float("inf")  # How many seconds the lease lasts after `confirmed_at`.
     superseded: bool = False
-    in_doubt: bool = False  # a statement that would end it was sent, and its answer has not come
+    in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
 
     @property
     def holds(self) -> list[Held]:
-        """Return what a beat renews."""
+        """Return the (id, token) pairs that the heartbeat must renew."""
         raise NotImplementedError
 
     @property
     def span(self) -> tuple[int, int]:
-        """Return (low, high]: the positions that it covers."""
+        """Return the positions (low, high] that the lease covers."""
         raise NotImplementedError
 
     @property
     def is_lost(self) -> bool:
-        """Return whether another may have it: a beat has seen so, or this process was halted for longer than it lasts."""
+        """
+        Return whether another worker may have taken over.
+
+        That is the case if a heartbeat found the lease gone, or if the lease was not renewed in time by this process's
+        clock.
+        """
         since = time.monotonic() - self.lasts
         # The supervisor renews leases while a C call holds the GIL.
         return self.superseded or (
@@ -79,7 +97,7 @@ class Lease:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Range(Lease):
-    """A range that this process holds; `rows` leaves out the entries that were routed into queues."""
+    """A range of entries that this process has leased. `rows` omits entries that were already routed to queues."""
 
     lease: int
     low: int
@@ -89,7 +107,7 @@ class Range(Lease):
 
     @property
     def holds(self) -> list[Held]:
-        """Return what a beat renews."""
+        """Return the (id, token) pair that the heartbeat must renew. A range has no id here."""
         return [(None, self.token)]
 
     @property
@@ -100,7 +118,12 @@ class Range(Lease):
 
 @dataclass(slots=True)
 class Claim:
-    """What one claim came to: `moved` with or without a range; `elsewhere` if the cursor is not where it was expected."""
+    """
+    The result of one claim.
+
+    `range` is the leased range, or None if there were no entries to lease. `claimed` is the cursor's new position, or
+    None if the cursor could not be used. `freed` is true if the lease of the previous range was deleted.
+    """
 
     range: Range | None = None
     claimed: int | None = None
@@ -108,16 +131,20 @@ class Claim:
 
     @property
     def elsewhere(self) -> bool:
-        """Return whether to look anew: another worker has claimed, the group is paused, rewound or of another epoch."""
+        """
+        Return whether the cursor was not in the expected state, so that the worker must probe again.
+
+        Another worker may have moved the cursor, or the group may be paused, rewound or no longer match its stream.
+        """
         return self.claimed is None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
     """
-    An entry that is not done with its range; `attempts` 0: it was not tried.
+    An entry that is still unfinished when its range ends. `attempts` is 0 if the entry was postponed without being tried.
 
-    One that is not tried again brings its `dead` row: it becomes a dead letter at once.
+    If the entry will not be retried, `dead` holds its row and it becomes a dead letter immediately.
     """
 
     position: int
@@ -127,7 +154,8 @@ class Failure:
     exception: str = ""
     traceback: str = ""
     dead: Row | None = None
-    exc_info: BaseException | None = field(default=None, repr=False, compare=False)  # masked, for the log
+    # The exception for logging, with sensitive values masked.
+    exc_info: BaseException | None = field(default=None, repr=False, compare=False)
 
 
 def claim(
@@ -144,15 +172,16 @@ def claim(
     is_first: bool = False,
 ) -> Claim:
     """
-    Claim the next entries of a group, and free the range `done`; one statement, in a transaction of its own.
+    Claim the next entries of a group, and delete the lease of the finished range `done`, in one statement.
 
-    `low` is where the cursor was last seen. `is_first` says that the caller has just begun the transaction. What the
-    statement shows of the log is noted in `fence`. Raises ConsumeRefused inside any other transaction. Locks:
-    stream_cursors, stream_leases.
+    `low` is the cursor position that the worker last saw. `fence` is updated with what the statement learns about the
+    stream. The claim must be the first statement of its transaction. Pass `is_first=True` if you have just opened one.
+    Inside any other transaction, this raises ConsumeRefused. Locks: stream_cursors, stream_leases.
     """
     if not is_first and not is_alone():
         raise ConsumeRefused(
-            "A claim is the first statement of its transaction: it cannot be made inside atomic() or with autocommit off."
+            "A claim must be the first statement of its transaction, so it cannot run inside atomic() or with "
+            "autocommit off."
         )
     head = max(fence.head, low)
     rows = sql.CLAIM.of(group.stream).tuples(
@@ -189,9 +218,9 @@ def claim(
 
 def may_pass(group: GroupId, fence: Fence) -> bool:
     """
-    Return whether the next claim may pass the holes up to what is settled; not while somebody attaches a partition.
+    Return whether the next claim may pass all gaps that are proven final. It may not while a partition is being attached.
 
-    Asked after the proof, and before the claim is planned.
+    Call this after `fence.prove()` and before the claim. `sql.IS_REPARTITIONED` explains why.
     """
     proven = fence.settled
     if proven > fence.passable and not sql.IS_REPARTITIONED.of(group.stream).tuples()[0][0]:
@@ -200,21 +229,21 @@ def may_pass(group: GroupId, fence: Fence) -> bool:
 
 
 def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID) -> Range | None:
-    """Claim the lowest range whose worker has fallen silent, and return it. Locks: stream_leases (skipping)."""
+    """Take over and return the lowest range whose lease has expired, if there is one. Locks: stream_leases (skipping)."""
     found = sql.RECLAIM.tuples(group=group.id, worker=worker, lease=f"{lease} seconds", token=token)
     return _read(group, token, found)
 
 
 def find(group: GroupId, token: uuid.UUID) -> Range | None:
-    """Return the range of a claim whose answer was lost, or None if it was not made."""
+    """Return the range of a claim whose reply was lost, or None if that claim leased nothing."""
     return _read(group, token, sql.FIND_LEASE.tuples(token=token))
 
 
 def begin_again(group: GroupId, token: uuid.UUID) -> Range | None:
     """
-    Return a range whose end was not answered, counted as claimed again, or None if it has ended.
+    Take a range up again after the reply to its commit was lost. Return None if the range has ended or is ending.
 
-    Locks: stream_leases (skipping).
+    This counts as a reclaim. Locks: stream_leases (skipping).
     """
     return _read(group, token, sql.BEGIN_AGAIN.tuples(token=token))
 
@@ -235,10 +264,11 @@ def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]
 
 def settle(held: Lease, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
     """
-    End a lease with `write`, and return whether its outcome is stored. Call it again after a lost connection.
+    End a lease by calling `write`, and return whether the outcome is stored. Call this again after a lost connection.
 
-    A repeated write finds no lease if the first one was committed. The first one counts as committed unless the tables
-    show otherwise: a part of the lease is still there, or a dead letter is missing at one of the positions `dead`.
+    A repeated write finds no lease if the first write was committed, but also if the lease was lost. The first write is
+    assumed to have committed unless the tables show otherwise: part of the lease still exists, or one of the positions
+    in `dead` has no dead letter.
     """
     was_sent, held.in_doubt = held.in_doubt, True
     if write():
@@ -255,16 +285,16 @@ def dead_positions(failures: Sequence[Failure]) -> list[int]:
 
 def commit(token: uuid.UUID, failures: Sequence[Failure] = ()) -> bool:
     """
-    End a range and enter what failed of it; return False, having written nothing, if the lease was lost.
+    End a range and store its failures as retry entries. If the lease was lost, write nothing and return False.
 
-    Runs in the caller's transaction, if there is one. Locks: stream_leases, stream_keys.
+    Runs in the caller's transaction if there is one. Locks: stream_leases, stream_keys.
     """
     return bool(sql.COMMIT.tuples(token=token, **columns(failures)))
 
 
 def hand_back(token: uuid.UUID, low: int, failures: Sequence[Failure] = ()) -> bool:
     """
-    Give back what is above `low` of a range, for anybody to go on with at once; return False if the lease was lost.
+    Release the part of a range above `low`, so that any worker can claim it at once. Return False if the lease was lost.
 
     Locks: stream_leases.
     """
@@ -273,7 +303,7 @@ def hand_back(token: uuid.UUID, low: int, failures: Sequence[Failure] = ()) -> b
 
 def take_apart(held: Range, keys: dict[int, str], reason: str) -> int:
     """
-    Let each entry of a range be tried alone, and return how many; `keys` are theirs, by position.
+    Split a range into one retry entry for each of its entries, and return how many. `keys` maps positions to keys.
 
     Locks: stream_leases, stream_keys.
     """
@@ -285,8 +315,9 @@ def take_apart(held: Range, keys: dict[int, str], reason: str) -> int:
 
 def lapse(worker: uuid.UUID, *, stopped: bool) -> int:
     """
-    Let the leases of a worker that is gone end now, and return how many; if it was `stopped`, they count as not claimed.
+    Expire the range leases of a worker that has exited, and return how many.
 
+    Pass `stopped=True` if the worker was asked to stop. Its claims then do not count towards splitting the ranges.
     Locks: stream_leases (skipping).
     """
     return sql.LAPSE.count(worker=worker, stopped=stopped)
@@ -294,9 +325,10 @@ def lapse(worker: uuid.UUID, *, stopped: bool) -> int:
 
 def renew(held: Collection[Held], lease: float) -> set[Held]:
     """
-    Renew ranges and entries on their own, and return those that are lost.
+    Renew the leases of ranges and retry entries, and return the leases that have been lost.
 
-    Waits for nobody: what is locked is looked at without a lock. Locks: stream_leases, stream_exceptions (skipping).
+    This never waits. A locked row is not renewed, but does not count as lost while it still has its token. Locks:
+    stream_leases, stream_exceptions (skipping).
     """
     ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
     if ranges := [token for id, token in held if id is None]:
@@ -307,13 +339,13 @@ def renew(held: Collection[Held], lease: float) -> set[Held]:
 
 
 def lost(held: Collection[Held]) -> set[Held]:
-    """Return those that are no longer stored under their tokens."""
+    """Return the leases that no longer exist in the database under their tokens."""
     ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
     return set(held) - set(sql.STILL_HELD.tuples(tokens=tokens, ids=ids))
 
 
 def columns(failures: Sequence[Failure]) -> dict[str, Any]:
-    """Return failures as the arrays that the statements take."""
+    """Convert failures into the array parameters that the SQL statements expect."""
     return {
         "positions": [failure.position for failure in failures],
         "attempts": [failure.attempts for failure in failures],

@@ -1,7 +1,8 @@
 """
-Run an entry that failed or waited, alone or with the backlog of its key, and store the outcome.
+Run the handler for a retry entry, together with the entries waiting behind it for the same key, and store the outcome.
 
-The lease rule is that of a range (`leases.Lease`). Unlike a range, the outcome is stored by the thread that ran the handler.
+The lease rules are the same as for a range (see `leases.Lease`). Unlike for a range, the thread that ran the handler
+also stores the outcome.
 """
 
 from __future__ import annotations
@@ -35,151 +36,162 @@ from django_pgbus.streams.consuming.handling import Handled, LeaseLost, Run, in_
 from django_pgbus.streams.consuming.leases import Row
 from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import Alone, RetryOutcome
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.tasks.execution.failures import Described, describe
 
-LONGEST_BACKLOG: Final = 500  # entries per run: END_BACKLOG takes time quadratic in the entries that stay
-NOT_ITS_TURN: Final = 0.25  # seconds until an entry asks again whether another of its key runs
-RECONNECT: Final = 0.5  # seconds between attempts to store an outcome while the database is unreachable
+# The most entries of one key that are handled in one run. END_BACKLOG is quadratic in the number of entries that it
+# keeps.
+LONGEST_BACKLOG: Final = 500
+# How long a retry entry is postponed when another entry with the same key may be running.
+KEY_BUSY_DELAY_SECONDS: Final = 0.25
+# The time between attempts to store an outcome while the database is unreachable.
+RECONNECT_SECONDS: Final = 0.5
 
 
 @traced
-def handle_alone(consumer: Consumer, alone: Alone, around: Surroundings) -> str | Handled:
+def handle_alone(consumer: Consumer, retry: Alone, control: Surroundings) -> RetryOutcome | Handled:
     """
-    Run the handler over one entry, store the outcome and return it.
+    Run the handler for one retry entry, store the outcome and return it.
 
-    The outcome is "done", "put off", "dead", "waits" (for another entry of its key), "lost" or "unknown" (the connection
-    was lost during the commit). An entry that has only waited takes along those behind it, and the outcome is that of a
-    range: one by one, a busy key would never catch up.
+    If the entry has never been attempted, the entries waiting behind it for the same key are handled in the same run,
+    because a busy key would never catch up one entry at a time. The result is then a `Handled`, as for a range.
+    Otherwise it is a `RetryOutcome`.
     """
-    if alone.is_lost:
-        return "lost"
-    if alone.row is None:
-        return _bury(
-            consumer, alone, around, describe(LookupError("The entry is no longer in the log: retention dropped it."))
+    if retry.is_lost:
+        return RetryOutcome.LOST
+    if retry.row is None:
+        return _dead_letter(
+            consumer,
+            retry,
+            control,
+            describe(LookupError("The entry is no longer in the stream: retention removed it.")),
         )
-    if alone.attempts > consumer.attempts:  # Its last attempt was counted when it began, and never reported back.
-        reason = f"The worker process exited during each of the {alone.attempts - 1} attempts to handle this entry."
-        return _bury(consumer, alone, around, describe(RuntimeError(reason)))
-    if not retry_entries.is_its_turn(alone):
-        return "waits" if retry_entries.hand_back(alone, NOT_ITS_TURN) else "lost"
-    if alone.suspect:
-        retry_entries.release_backlog(alone)
-    rows = retry_entries.gather_backlog(alone, min(consumer.limit, LONGEST_BACKLOG))
+    if retry.attempts > consumer.attempts:  # The last attempt was counted when it started, but stored no outcome.
+        reason = f"The worker process exited during each of the {retry.attempts - 1} attempts to handle this entry."
+        return _dead_letter(consumer, retry, control, describe(RuntimeError(reason)))
+    if not retry_entries.is_its_turn(retry):
+        return RetryOutcome.WAITING if retry_entries.hand_back(retry, KEY_BUSY_DELAY_SECONDS) else RetryOutcome.LOST
+    if retry.suspect:
+        retry_entries.release_backlog(retry)
+    rows = retry_entries.gather_backlog(retry, min(consumer.limit, LONGEST_BACKLOG))
     # If retention has dropped some of the backlog, its leases expire and its entries are tried one by one.
-    if rows and len(rows) == len(alone.backlog):
-        handled = _handle_backlog(Run(consumer, alone, rows, around, dict.fromkeys(alone.backlog, alone.key)), alone)
-        if handled.lost:  # A rewind may have taken only a part of it.
-            retry_entries.release_backlog(alone)
+    if rows and len(rows) == len(retry.backlog):
+        handled = _handle_backlog(Run(consumer, retry, rows, control, dict.fromkeys(retry.backlog, retry.key)), retry)
+        if handled.lost:  # A rewind may have deleted only part of the backlog, so release the rest.
+            retry_entries.release_backlog(retry)
         return handled
-    return _handle_one(consumer, alone, alone.row, around)
+    return _handle_one(consumer, retry, retry.row, control)
 
 
-def _handle_backlog(run: Run, alone: Alone) -> Handled:
+def _handle_backlog(run: Run, retry: Alone) -> Handled:
     try:
         entries = run.entries()
         if run.consumer.transactional:
             return in_transaction(run, entries)
-        run.all_at_once(entries)
+        run.in_batches(entries)
     except LeaseLost:
         return Handled(upto=run.low, lost=True)
     result = run.result(ended=True)
-    stored = _store(alone, run.around, partial(run.end, result), dead=leases.dead_positions(result.failures))
+    stored = _store(retry, run.control, partial(run.end, result), dead=leases.dead_positions(result.failures))
     return result if stored else Handled(upto=run.low, lost=True)
 
 
-def _handle_one(consumer: Consumer, alone: Alone, row: Row, around: Surroundings) -> str:
-    if not retry_entries.begin(alone) or alone.is_lost:
-        return "lost"
-    entry = Entry(consumer.stream, alone.position, None, row[1], alone.attempts)
+def _handle_one(consumer: Consumer, retry: Alone, row: Row, control: Surroundings) -> RetryOutcome:
+    if not retry_entries.begin(retry) or retry.is_lost:
+        return RetryOutcome.LOST
+    entry = Entry(consumer.stream, retry.position, None, row[1], retry.attempts)
     session, committed = None, threading.Event()
     try:
-        entry = entry_of(consumer.stream, row, alone.attempts)
+        entry = entry_of(consumer.stream, row, retry.attempts)
         if consumer.transactional:
             with transaction.atomic(using=database()):
                 session = connections[database()].connection
                 transaction.on_commit(committed.set, using=database())
-                call(consumer, [entry], alone, around)
-                if not retry_entries.done(alone):
+                call(consumer, [entry], retry, control)
+                if not retry_entries.done(retry):
                     raise LeaseLost
                 keep_hooks_apart(connections[database()], partial(hook_failed, consumer, [row]))
-            return "done"
-        call(consumer, [entry], alone, around)
+            return RetryOutcome.DONE
+        call(consumer, [entry], retry, control)
     except (LeaseLost, TaskSuperseded):
-        return "lost"
+        return RetryOutcome.LOST
     except BaseException as error:
         if committed.is_set():
             hook_failed(consumer, [row], error)
-            return "done"
+            return RetryOutcome.DONE
         if consumer.transactional and lost_transaction(error, session):
             connections[database()].close()
-            return "unknown"
-        return _failed(consumer, alone, around, entry, error)
-    return "done" if _store(alone, around, partial(retry_entries.done, alone)) else "lost"
+            return RetryOutcome.UNKNOWN
+        return _record_failure(consumer, retry, control, entry, error)
+    return RetryOutcome.DONE if _store(retry, control, partial(retry_entries.done, retry)) else RetryOutcome.LOST
 
 
-def _failed(consumer: Consumer, alone: Alone, around: Surroundings, entry: Entry, error: BaseException) -> str:
-    assert alone.row is not None
+def _record_failure(
+    consumer: Consumer, retry: Alone, control: Surroundings, entry: Entry, error: BaseException
+) -> RetryOutcome:
+    assert retry.row is not None
     delay = None
-    if alone.attempts < consumer.attempts:
-        scrub = scrub_of(consumer, alone.row)
-        delay = backoff.delay(consumer.backoff, error, entry, alone.attempts, path=consumer.path, scrub=scrub)
-    failure = described(consumer, alone.row, error)
+    if retry.attempts < consumer.attempts:
+        scrub = scrub_of(consumer, retry.row)
+        delay = backoff.delay(consumer.backoff, error, entry, retry.attempts, path=consumer.path, scrub=scrub)
+    failure = described(consumer, retry.row, error)
     if delay is None:
-        return _bury(consumer, alone, around, failure)
-    write = partial(retry_entries.put_off, alone, delay, exception=failure.path, traceback=failure.traceback)
-    if not _store(alone, around, write):
-        return "lost"
-    signals.entry_failed.send_robust(delay=delay, **_named(consumer, alone, failure))
-    return "put off"
+        return _dead_letter(consumer, retry, control, failure)
+    write = partial(retry_entries.put_off, retry, delay, exception=failure.path, traceback=failure.traceback)
+    if not _store(retry, control, write):
+        return RetryOutcome.LOST
+    signals.entry_failed.send_robust(delay=delay, **_signal_arguments(consumer, retry, failure))
+    return RetryOutcome.RESCHEDULED
 
 
-def _bury(consumer: Consumer, alone: Alone, around: Surroundings, failure: Described) -> str:
-    write = partial(retry_entries.give_up, alone, exception=failure.path, traceback=failure.traceback)
-    if not _store(alone, around, write, dead=[alone.position]):
-        return "lost"
-    signals.entry_dead_lettered.send_robust(**_named(consumer, alone, failure))
-    return "dead"
+def _dead_letter(consumer: Consumer, retry: Alone, control: Surroundings, failure: Described) -> RetryOutcome:
+    write = partial(retry_entries.give_up, retry, exception=failure.path, traceback=failure.traceback)
+    if not _store(retry, control, write, dead=[retry.position]):
+        return RetryOutcome.LOST
+    signals.entry_dead_lettered.send_robust(**_signal_arguments(consumer, retry, failure))
+    return RetryOutcome.DEAD
 
 
-def _named(consumer: Consumer, alone: Alone, failure: Described) -> dict[str, Any]:
+def _signal_arguments(consumer: Consumer, retry: Alone, failure: Described) -> dict[str, Any]:
     return {
         "sender": None,
         "stream": consumer.stream,
         "group": consumer.group,
-        "position": alone.position,
+        "position": retry.position,
         "exception": failure.path,
         "traceback": failure.traceback,
         "exc_info": failure.exc_info,
     }
 
 
-def _store(alone: Alone, around: Surroundings, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
+def _store(retry: Alone, control: Surroundings, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
     """
-    Store an outcome with `write`, and return False if the lease was lost; `dead` are the positions of its dead letters.
+    Store an outcome by calling `write`. Return False if the lease was lost.
 
-    A lost connection is reopened for as long as a lease lasts, so that finished work is not repeated.
+    `dead` lists the positions that `write` turns into dead letters. After a connection loss, this keeps reconnecting
+    for the duration of one lease, so that finished work is not repeated.
     """
-    deadline = time.monotonic() + alone.lasts
+    deadline = time.monotonic() + retry.lasts
     is_first = True
     while True:
         try:
-            # A connection that broke while the handler ran fails at this read, and leaves no doubt about the write.
-            return (alone.in_doubt or not leases.lost(alone.holds)) and leases.settle(alone, write, dead=dead)
+            # Read before writing. If the connection broke while the handler ran, the read fails, and we know for
+            # certain that the write was not sent.
+            return (retry.in_doubt or not leases.lost(retry.holds)) and leases.settle(retry, write, dead=dead)
         except Exception as error:
             if not is_connection_loss(error):
                 raise
             connections[database()].close()
-            if not is_first and (time.monotonic() > deadline or not _pause(around)):
+            if not is_first and (time.monotonic() > deadline or not _pause(control)):
                 raise
             is_first = False
 
 
-def _pause(around: Surroundings) -> bool:
-    """Wait before the next reconnect; return False if the process stops."""
-    until = time.monotonic() + RECONNECT
+def _pause(control: Surroundings) -> bool:
+    """Wait before the next reconnect. Return False if the worker is shutting down."""
+    until = time.monotonic() + RECONNECT_SECONDS
     while time.monotonic() < until:
-        if not around.wait():
+        if not control.wait():
             return False
     return True

@@ -1,9 +1,9 @@
 """
-Fan-out: a group that routes entries into queues, one message for each.
+Route stream entries into queues, one job for each entry, for consumer groups with `route_to`.
 
-What is visible is routed at once, also above a hole; only the mark, up to which the log is done with, waits for the
-proof. What was routed above the mark is remembered until the mark passes it, so nothing is routed twice. All of it is one
-transaction, which holds the cursor.
+Every visible entry is routed immediately, even if there is a gap below it. Only the cursor (`mark` in this module)
+waits until the gap is proven final. Entries routed above the cursor are recorded in pgbus_stream_routed until the
+cursor passes them, so no entry is routed twice. Each routing step is one transaction that locks the cursor.
 """
 
 from __future__ import annotations
@@ -32,20 +32,23 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.partitions import is_alone
 from django_pgbus.tasks import payload
 
-SEEN: Final = 5000  # entries looked at beyond the mark
-AT_ONCE: Final = 1000  # of them that are routed in one transaction
+# The most entries above the cursor that one routing step reads.
+SEEN: Final = 5000
+# The most entries that one transaction routes.
+AT_ONCE: Final = 1000
 
 
 def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> tuple[int, bool] | None:
     """
-    Route what is visible beyond the mark, and move the mark as far as is settled.
+    Route the visible entries above the cursor, and advance the cursor over the positions that are final.
 
-    Returns the mark, and whether there is more to do at once; None if the cursor is paused or of another epoch, or the
-    server has changed. Raises ConsumeRefused inside a transaction. Locks: stream_cursors, stream_routed.
+    Return the cursor's position and whether more entries may be ready. Return None if the group is paused, if its
+    cursor does not match the stream, or if the server has changed. Raises ConsumeRefused inside a transaction. Locks:
+    stream_cursors, stream_routed.
     """
     if not is_alone():
         raise ConsumeRefused(
-            "Entries are routed in a transaction of their own: not inside atomic() or with autocommit off."
+            "Routing must start a new transaction, so it cannot run inside atomic() or with autocommit off."
         )
     with transaction.atomic(using=database()):
         return route_here(consumer, group, fence, low, system=system)
@@ -53,30 +56,37 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
 
 def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, lease: float) -> bool:
     """
-    Route what a group had claimed before it routed: a range that nobody has, what is due on its own; return whether any was.
+    Route work left over from before the group had `route_to`: one expired range, and the retry entries that are due.
 
-    Locks: stream_leases (skipping), stream_exceptions (skipping).
+    Return whether there was any. Locks: stream_leases (skipping), stream_exceptions (skipping).
     """
     with transaction.atomic(using=database()):
         held = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
         if held is not None:
-            _send(consumer, held.rows)
+            _enqueue_jobs(consumer, held.rows)
             leases.commit(held.token)
-        alone = retry_entries.claim(group, limit=AT_ONCE, token=uuid.uuid4(), lease=lease)
-        _send(consumer, [one.row for one in alone if one.row is not None])
-        for one in alone:
-            if one.row is not None:
-                retry_entries.done(one)
+        retries = retry_entries.claim(group, limit=AT_ONCE, token=uuid.uuid4(), lease=lease)
+        _enqueue_jobs(consumer, [retry.row for retry in retries if retry.row is not None])
+        for retry in retries:
+            if retry.row is not None:
+                retry_entries.done(retry)
             else:
                 retry_entries.give_up(
-                    one, exception="builtins.LookupError", traceback="The log does not have it any more."
+                    retry,
+                    exception="builtins.LookupError",
+                    traceback="The entry is no longer in the stream: retention removed it.",
                 )
-    return held is not None or bool(alone)
+    return held is not None or bool(retries)
 
 
 def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> tuple[int, bool] | None:
-    """Do the same in a transaction of the caller's, who answers for what is settled."""
-    # Read by an earlier statement than the one that takes this transaction's id: only so may they be a pair.
+    """
+    Like `route()`, but inside the caller's transaction.
+
+    The caller must make sure that `fence` stays valid, normally by opening the transaction just before this call.
+    """
+    # An observation is only valid if its head was read before this transaction took its id, so use the head that an
+    # earlier statement read.
     head = fence.head
     cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(group=group.id, fence=FENCE, system=system, server=fence.server)
     if cursor is None:
@@ -87,7 +97,7 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
         sql.UNROUTED.of(group.stream).tuples(group=group.id, low=mark, upper=upper, limit=SEEN)
     )
     seen, xmin, xid = json.loads(header)
-    # Proven by the snapshot that has shown these rows: a peer's proof may be younger than it.
+    # Use the xmin of the snapshot that returned these rows. Another worker's proof may be newer than that snapshot.
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
     unrouted = [row for row in rows if not row[3]]
     end = upper
@@ -96,14 +106,15 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
     if len(unrouted) > AT_ONCE:
         end = unrouted[AT_ONCE][0] - 1
         unrouted = unrouted[:AT_ONCE]
-    moved = max(_unbroken(mark, [row[0] for row in rows], end), min(fence.passable, end))
-    _send(consumer, [(row[0], row[1], row[2]) for row in unrouted])
+    moved = max(_last_contiguous(mark, [row[0] for row in rows], end), min(fence.passable, end))
+    _enqueue_jobs(consumer, [(row[0], row[1], row[2]) for row in unrouted])
     above = [row[0] for row in unrouted if row[0] > moved]
     if above:
         sql.NOTE_ROUTED.count(group=group.id, positions=above)
     is_free = cursor.pending_xid is None or cursor.pending_xid <= xmin
     waits = moved == mark and head > mark
-    # A claim that waits for the cursor learns of the entries routed above the mark from the cursor's new version.
+    # Also update the cursor when entries were only routed above it. A claim that is waiting for the cursor's lock
+    # detects those entries by the new row version.
     if moved > mark or above or (is_free and waits):
         kept = (cursor.pending_head, cursor.pending_xid) if not is_free else (head, xid if waits else None)
         sql.MOVE_MARK.count(
@@ -120,8 +131,8 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
     return moved, bool(unrouted) or (moved > mark and fence.head > moved)
 
 
-def _unbroken(mark: int, positions: Sequence[int], end: int) -> int:
-    """Return the last position up to which all are there, counted from the mark."""
+def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
+    """Return the last position, at most `end`, that can be reached from `mark` without crossing a gap."""
     for position in positions:
         if position != mark + 1 or position > end:
             break
@@ -129,8 +140,8 @@ def _unbroken(mark: int, positions: Sequence[int], end: int) -> int:
     return mark
 
 
-def _send(consumer: Consumer, rows: Sequence[tuple[int, int, str]]) -> None:
-    """Store a message for each entry that is to go into a queue, and wake workers after the commit."""
+def _enqueue_jobs(consumer: Consumer, rows: Sequence[tuple[int, int, str]]) -> None:
+    """Enqueue a job for each entry that is routed to a queue, and notify workers after the commit."""
     with guarded(database()):
         queues = [_queue(consumer, row) for row in rows]
     chosen = [(queue, row) for queue, row in zip(queues, rows, strict=True) if queue is not None]
@@ -147,10 +158,10 @@ def _send(consumer: Consumer, rows: Sequence[tuple[int, int, str]]) -> None:
 
 def _queue(consumer: Consumer, row: tuple[int, int, str]) -> str | None:
     """
-    Return the queue of an entry, or None.
+    Return the queue for an entry, or None if the entry is to be skipped.
 
-    Where the function fails nobody knows where the entry belongs: it goes into the queue of the group's name, where it
-    will fail, and be seen.
+    If the `route_to` function fails, the `route_broken` signal is sent and the entry goes to the queue "unrouted", so
+    that it is not lost.
     """
     if isinstance(consumer.route_to, str):
         return consumer.route_to
@@ -159,10 +170,10 @@ def _queue(consumer: Consumer, row: tuple[int, int, str]) -> str | None:
     try:
         queue = consumer.route_to(Entry(consumer.stream, position, payload.decode_value(text), at))
         return None if queue is None else route_queue(queue)
-    except BaseException as error:  # It may even exit.
+    except BaseException as error:  # Includes SystemExit.
         masked = described(consumer, row, error).exc_info
         signals.route_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=masked)
-        return FALLBACK
+        return FALLBACK_QUEUE
 
 
-FALLBACK: Final = route_queue("unrouted")
+FALLBACK_QUEUE: Final = route_queue("unrouted")

@@ -1,4 +1,4 @@
-"""How an entry is run that was routed into a queue: as a job, by the handler of its group."""
+"""Run the job of a stream entry that was routed into a queue, by calling the handler of the entry's group."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
 class RunnableEntry(Runnable):
     """
-    The handler of a group; what it returns is not kept.
+    Adapts a stream handler so that it can run as a job. The handler's return value is not stored.
 
     One function may handle several groups, each with its own policy. `topic` names the group, as STREAM/GROUP.
     """
@@ -28,8 +28,8 @@ class RunnableEntry(Runnable):
         self.func = imported(path, "handler of a stream")
         found = [consumer for consumer in consumers.values() if consumer.path == path]
         if not found or not callable(self.func):
-            raise ImportError(f"{path} consumes no stream. Was @consume(...) taken away?")
-        consumer = next((one for one in found if one.name == topic), None) or _stand_in(found)
+            raise ImportError(f"{path} is not a stream handler. Was its @consume(...) decorator removed?")
+        consumer = next((one for one in found if one.name == topic), None) or _fallback_consumer(found)
         self.is_async = inspect.iscoroutinefunction(self.func)
         self.policy = Policy(
             max_attempts=consumer.attempts,
@@ -47,31 +47,37 @@ class RunnableEntry(Runnable):
         return self._by_topic.get(topic, self)
 
     def open(self, call: Call, worker: str) -> None:
-        """Make the entry."""
+        """Decode the entry from the job, and make it the handler's argument."""
         call.subject = entry_in(call.delivery)
         call.args = ([call.subject] if self._takes_list else call.subject,)
 
     def scrubbed(self, text: str, call: Call) -> str:
-        """Return it without the values of sensitive keys."""
+        """Return `text` with the entry's sensitive values masked."""
         if call.subject is None or not self.policy.sensitive:
             return text
         stored = entry_in(call.delivery).payload  # The handler may have changed its copy.
         return without(text, secrets_in(stored, self.policy.sensitive))
 
 
-def _stand_in(found: list[Consumer]) -> Consumer:
-    """Return the declaration for jobs of a group that was renamed or removed; it masks what any of `found` masks."""
+def _fallback_consumer(found: list[Consumer]) -> Consumer:
+    """
+    Return the options to use for jobs whose group was renamed or removed.
+
+    The result treats a payload key as sensitive if any consumer in `found` does.
+    """
     consumer = min(found, key=lambda one: one.route_to is None)
     return replace(consumer, sensitive=tuple(dict.fromkeys(key for one in found for key in one.sensitive)))
 
 
 def entry_in(delivery: Delivery) -> Entry:
-    """Return the entry that a message carries, or raise InvalidPayload."""
+    """Return the stream entry stored in a routed job, or raise InvalidPayload."""
     assert delivery.topic is not None
     match payload.decode_value(delivery.payload):
         case {"position": int(position), "at": int(at), "payload": body}:
             return Entry(delivery.topic.partition("/")[0], position, body, at, delivery.attempts)
-    raise InvalidPayload('The stored entry has not the shape {"position": ..., "at": ..., "payload": ...}.')
+    raise InvalidPayload(
+        'The job of a routed entry must have a payload of the form {"position": ..., "at": ..., "payload": ...}.'
+    )
 
 
 loaders.entry = RunnableEntry

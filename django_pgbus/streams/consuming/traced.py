@@ -1,4 +1,4 @@
-"""What whoever traces is told of a range, or of an entry on its own, that is handled; entries carry no headers."""
+"""Report the handling of a range or a retry entry to the tracing hooks. Stream entries carry no trace headers."""
 
 from __future__ import annotations
 
@@ -8,49 +8,57 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.leases import Range
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import Alone, RetryOutcome
 from django_pgbus.tasks import tracing
 
 P = ParamSpec("P")
 R = TypeVar("R")
 H = TypeVar("H", Range, Alone)
 
-ALONE: Final = {"done": "succeeded", "put off": "failed", "dead": "dead", "lost": "superseded", "waits": "handed_back"}
+TRACED_OUTCOMES: Final = {
+    RetryOutcome.DONE: "succeeded",
+    RetryOutcome.RESCHEDULED: "failed",
+    RetryOutcome.DEAD: "dead",
+    RetryOutcome.WAITING: "handed_back",
+    RetryOutcome.LOST: "superseded",
+    RetryOutcome.UNKNOWN: "unknown",
+}
 
 
 def traced(handle: Callable[Concatenate[Consumer, H, P], R]) -> Callable[Concatenate[Consumer, H, P], R]:
-    """Return what handles a range or an entry, with whoever traces around it."""
+    """Decorate a function that handles a range or a retry entry, so that it runs inside the tracing hooks."""
 
     @wraps(handle)
-    def within(consumer: Consumer, held: H, /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def wrapper(consumer: Consumer, held: H, /, *args: P.args, **kwargs: P.kwargs) -> R:
         if not tracing.hooks:
             return handle(consumer, held, *args, **kwargs)
-        with tracing.running(_about(consumer, held)) as about:
-            came_to = handle(consumer, held, *args, **kwargs)
-            _tell(about, held, came_to)
-        return came_to
+        with tracing.running(_new_span(consumer, held)) as span:
+            outcome = handle(consumer, held, *args, **kwargs)
+            _record_outcome(span, held, outcome)
+        return outcome
 
-    return within
+    return wrapper
 
 
-def _about(consumer: Consumer, held: Range | Alone) -> tracing.Running:
-    about = tracing.Running(task=consumer.path, topic=consumer.stream, group=consumer.group)
+def _new_span(consumer: Consumer, held: Range | Alone) -> tracing.Running:
+    span = tracing.Running(task=consumer.path, topic=consumer.stream, group=consumer.group)
     if isinstance(held, Range):
-        about.count, about.delivery = len(held.rows), held.reclaims + 1
+        span.count, span.delivery = len(held.rows), held.reclaims + 1
     else:
-        about.message, about.attempt = str(held.position), held.attempts
-    return about
+        span.message, span.attempt = str(held.position), held.attempts
+    return span
 
 
-def _tell(about: tracing.Running, held: Range | Alone, came_to: Any) -> None:
+def _record_outcome(span: tracing.Running, held: Range | Alone, outcome: Any) -> None:
     if isinstance(held, Alone) and held.backlog:
-        about.count = len(held.backlog)
-    if isinstance(came_to, str):
-        about.outcome = ALONE.get(came_to, came_to)
+        span.count = len(held.backlog)
+    if isinstance(outcome, RetryOutcome):
+        span.outcome = TRACED_OUTCOMES[outcome]
         return
-    failed = [failure for failure in came_to.failures if failure.attempts]  # the others wait for one of their key
-    about.outcome = (
-        "superseded" if came_to.lost else "unknown" if came_to.unknown else "failed" if failed else "succeeded"
+    # Failures without an attempt were only postponed because of their key.
+    failed = [failure for failure in outcome.failures if failure.attempts]
+    span.outcome = (
+        "superseded" if outcome.lost else "unknown" if outcome.unknown else "failed" if failed else "succeeded"
     )
     if failed:
-        about.exception, about.traceback = failed[0].exception, failed[0].traceback
+        span.exception, span.traceback = failed[0].exception, failed[0].traceback

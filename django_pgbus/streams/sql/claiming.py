@@ -3,7 +3,8 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# Positions are settled on the primary; its system identifier is half of an epoch.
+# Checks whether this connection may consume streams. Only the primary can tell whether a position is final. The system
+# identifier is the first half of a cursor's `epoch`.
 SESSION = Statement(
     sql="""
     SELECT pg_is_in_recovery() AS standby,
@@ -11,24 +12,26 @@ SESSION = Statement(
            (SELECT system_identifier::text FROM pg_control_system()) AS system
     """
 )
-# Identifies one uninterrupted run of one server. A pooler keeps its clients through a failover or a crash, after which
-# positions and ids may be issued again. Another server has another start time; crash recovery keeps the start time, but
-# resets the statistics. Every role may call both functions. Statements that act on what a worker remembers repeat this text.
+# Identifies one uninterrupted run of one server. After a failover or a crash, positions and transaction ids may be
+# issued again, and a pooler hides the change by keeping its clients connected. Another server has another start time.
+# Crash recovery keeps the start time but resets the statistics. Every role may call both functions. Statements that
+# rely on a worker's cached state repeat this expression to check that the server is still the same.
 SERVER = Statement(
     sql="""
     SELECT extract(epoch FROM pg_postmaster_start_time()) || '/'
                || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
     """
 )
-# One statement for all groups of a process. `head` is the last position that was handed out, committed or not, and 0 for a
-# sequence that was never used: it stays when retention empties the log. The snapshot's xmin is what observations are
-# proven with; the pair that is stored with the cursor may have been made by anybody.
+# Polls all groups of a worker process in one statement. It writes nothing and takes no transaction id.
+# `head` is the last position that the sequence issued, committed or not, or 0 if it was never used. It keeps its value
+# when retention empties the stream. The worker compares the snapshot's `xmin` with its own observations, and with the
+# one that any worker stored in `pending_head` and `pending_xid`, to learn which positions are final.
 PROBE = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, cursors.claimed, cursors.committed, cursors.settled_head, cursors.epoch,
            cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
            cursors.fence, cursors.epoch = %(system)s::text || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
-           -- Before PostgreSQL 17 whoever may not look gets an error, which would stop all groups.
+           -- Before PostgreSQL 17, a role without the privilege gets an error, which would stop all groups.
            coalesce(CASE WHEN log.may_look THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
            log.may_look,
            extract(epoch FROM pg_postmaster_start_time()) || '/'
@@ -59,15 +62,16 @@ PROBE = Statement(
     WHERE groups.id = ANY (%(groups)s::bigint[])
     """
 )
-# Whether the next entry is there: with it, there is something to claim whatever is proven.
+# Whether the entry right after the cursor is visible. If so, it can be claimed without waiting for any gap.
 NEXT_IS_THERE = LogStatement(
     sql="""
     SELECT EXISTS (SELECT FROM pgbus_stream_0 WHERE position = %(position)s::bigint)
     """
 )
-# Whether somebody attaches a partition just now. A plan may not know a partition yet whose entries its snapshot would show:
-# PostgreSQL makes a commit visible first, then tells other sessions of the new partition, and only then frees the lock on
-# the log. So whoever is to pass a hole that was proven before looks here first, and plans afterwards.
+# Whether another session may be attaching a partition right now. PostgreSQL first makes the commit visible, then tells
+# other sessions about the new partition, and only then releases its lock on the table. A query planned in between
+# misses that partition, and would mistake its entries for gaps. So a worker runs this check after it has proven
+# positions final, and before it sends a claim that may pass gaps among them.
 IS_REPARTITIONED = LogStatement(
     sql="""
     SELECT EXISTS (
@@ -80,15 +84,20 @@ IS_REPARTITIONED = LogStatement(
     )
     """
 )
-# One claim; the first statement of its transaction, so that the id it takes is younger than `head`, which an earlier
-# statement has read. What is settled is what the worker knew before: after waiting for the lock the cursor is its newest
-# version, but the log is that of the snapshot, so nothing that a peer has proven meanwhile may be used.
-# `position - claimed > 0` is no condition that partitions are pruned by while the statement runs: PostgreSQL 18 prunes those
-# that have entries, if the cursor was changed while the claim waited for it. By `low` and `upper` they are pruned before.
-# `low` and `upper` keep the planner to one or two partitions; a cursor that stands elsewhere claims nothing, and the
-# worker looks anew. An entry read is an entry leased: only up to `high` are they returned. The first row is the header.
-# Its last value says whether some entries may have been routed. If the cursor changed after the snapshot was taken, a
-# router may have committed rows that only a later statement can see.
+# Claims the next range of entries for a group, and deletes the lease of the finished range `done`.
+# - It must be the first statement of its transaction. Its transaction id is then newer than `head`, which an earlier
+#   statement read, and the two form a valid observation (see consuming/fence.py).
+# - `settled` is the position up to which the worker already knew all positions to be final. A newer proof by another
+#   worker must not be used: after waiting for the lock, this statement sees the newest version of the cursor, but still
+#   sees the entries through its older snapshot.
+# - `position - claimed > 0` is written this way to prevent partition pruning at run time. PostgreSQL 18 can wrongly
+#   prune partitions that have entries if the cursor changed while the claim waited for it.
+# - `low` and `upper` prune the scan to one or two partitions before it starts. If the cursor is outside these bounds,
+#   nothing is claimed and the worker probes again.
+# - Only the leased entries, those up to `high`, are returned.
+# - The row with position 0 is a header. Its last value is true if some of the entries may already have been routed to
+#   queues. That includes the case that the cursor changed after the snapshot was taken, because a routing worker may
+#   then have committed rows that only a later statement can see.
 CLAIM = LogStatement(
     sql="""
     WITH cursor AS MATERIALIZED (

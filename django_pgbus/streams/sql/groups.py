@@ -37,8 +37,9 @@ ADD_CURSOR = Statement(
     ON CONFLICT (group_id) DO NOTHING
     """
 )
-# The last before the first that was appended at this time or later: what is missing between the two may still appear.
-# Once for a new group, however long it reads.
+# Finds the start for a group with `start=<datetime>`: the last visible position before the first entry appended at or
+# after `since`. Starting there includes any gap between the two, which may still be filled. The scan is not bounded,
+# but it runs only once, when the group is created.
 LAST_BEFORE = LogStatement(
     sql="""
     SELECT max(position)
@@ -59,9 +60,9 @@ LOCK_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# Everything of a group that is above `position` begins anew. In the order of the locks: leases, keys, exceptions.
-# What is leased below is not done yet: such a range goes on, and of one that lies on both sides the part below is
-# anybody's, under a token that nobody has.
+# A rewind runs DROP_LEASES, DROP_KEYS and DROP_EXCEPTIONS in this order, which is the lock order.
+# This statement deletes the leases above `position`. Leases below it are unfinished work and continue. A lease that
+# spans `position` is cut there, expired and given a new token, so that any worker can reclaim its lower part.
 DROP_LEASES = Statement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -96,7 +97,8 @@ DROP_KEYS = Statement(
     """,
     locks=("stream_keys",),
 )
-# One that was a dead letter stays where the log has dropped its entry: it has the only copy.
+# Deletes the retry entries above `position`. A current or redriven dead letter is kept if retention has removed its
+# entry from the stream, because it holds the only copy.
 DROP_EXCEPTIONS = LogStatement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -138,8 +140,9 @@ SET_PAUSED = Statement(
     """,
     locks=("stream_groups",),
 )
-# Two statements on purpose. One alone would wait for a claim at the cursor, and then see the new `claimed` beside
-# the old leases: it would pass the lease that this claim has made.
+# Computes how far `committed` may advance. RAISE_COMMITTED writes the result. These must be two statements: a single
+# one could wait for a claim's lock on the cursor, and then see the new `claimed` but not the claim's new lease. It
+# would move `committed` past that lease.
 COMPUTE_COMMITTED = Statement(
     sql="""
     SELECT cursors.group_id, cursors.rewinds, cursors.committed, rolled.committed AS may_be,
@@ -166,7 +169,8 @@ COMPUTE_COMMITTED = Statement(
     LIMIT %(limit)s::int
     """
 )
-# It also forgets the routed entries that a group without `route_to` has passed.
+# Writes the result of COMPUTE_COMMITTED, unless the group was rewound or the server changed in between. It also deletes
+# the rows of pgbus_stream_routed that `committed` has passed, which remain after `route_to` is removed from a group.
 RAISE_COMMITTED = Statement(
     sql="""
     WITH known AS MATERIALIZED (
@@ -192,7 +196,8 @@ RAISE_COMMITTED = Statement(
     """,
     locks=("stream_cursors", "stream_routed"),
 )
-# Adopts the log as it is now: what was proven or seen of another one is discarded, `claimed` and `committed` stay.
+# Binds a cursor to the current cluster and sequence. It discards the stored proofs of which positions are final, since
+# they refer to the old ones. `claimed` and `committed` do not change.
 REPAIR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors

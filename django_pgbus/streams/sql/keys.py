@@ -10,7 +10,7 @@ HOLD_KEYS = Statement(
     FROM unnest(%(keys)s::text[]) AS held (key)
     """
 )
-# Which of these keys somebody is ahead with: an open range below, or an entry below that is not done with.
+# Returns the keys that must wait, because a lower leased range or a lower unfinished retry entry has the same key.
 BLOCKED_KEYS = Statement(
     sql="""
     SELECT DISTINCT wanted.key,
@@ -38,9 +38,10 @@ BLOCKED_KEYS = Statement(
           )
     """
 )
-# A redrive opens an entry below others of its key, which may have been let go already. So each entry with a key looks once
-# more after its claim is committed: of two that were claimed at the same moment, the second to look sees the other. One that
-# was redriven (it has a payload) also waits for the ranges that there were at its first look; later ones know of it.
+# Checks that a claimed retry entry may run. A redrive reopens an entry below later entries of its key, which may
+# already be running. So every entry with a key runs this check after its claim has committed. If two were claimed at
+# the same time, the second one to check sees the other. A redriven entry (recognized by its payload) also waits for the
+# ranges that existed at its first check. Ranges claimed after that see the entry and wait for it.
 IS_ITS_TURN = Statement(
     sql="""
     WITH noted AS (
@@ -68,7 +69,7 @@ IS_ITS_TURN = Statement(
                       WHERE later.group_id = mine.group_id
                         AND later.status = 'running'
                         AND later.until >= statement_timestamp()
-                        AND (later.key = mine.key AND later.id <> mine.id) IS TRUE -- few run, many may have the key
+                        AND (later.key = mine.key AND later.id <> mine.id) IS TRUE -- avoids the key index: few entries run
                       ORDER BY later.due_at
                       OFFSET 0
                   )
@@ -87,9 +88,11 @@ IS_ITS_TURN = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# The backlog of a key, from the entry that is held on: those that have only waited, as far as no other is in between and no
-# open range below has the key. Nobody claims them meanwhile, since they are not the first; it waits for a person's discard.
-# They are suspect until their run has ended. Fewer than two are no backlog, and a group that is paused takes no more.
+# Extends the claim on the first retry entry of a key to the entries behind it that have never been attempted. It stops
+# at the first entry that was attempted, is suspect, was redriven, or shares its key with a lower leased range.
+# No other worker claims these entries, since they are not the first of their key, so the lock can only wait for an
+# operator's discard. The entries are marked `suspect` until their outcome is stored. Nothing is claimed if there are
+# fewer than two entries or if the group is paused.
 GATHER_BACKLOG = Statement(
     sql="""
     WITH line AS MATERIALIZED (
@@ -142,7 +145,8 @@ READ_POSITIONS = LogStatement(
     ORDER BY position
     """
 )
-# As COMMIT ends a range: whoever has lost one of them enters nothing. Those at `positions` stay, the others are done with.
+# Stores the outcome of a backlog. The retry entries at `positions` are updated and kept, and the others are deleted. As
+# with COMMIT, nothing is written if the worker has lost the lease on any of them.
 END_BACKLOG = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -177,7 +181,8 @@ END_BACKLOG = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# What is left of a backlog that did not end: under this token, or lapsed. Nobody would claim it before it is the first.
+# Makes the entries of an interrupted backlog ready again: those held under this token, and those whose lease has
+# expired. Otherwise each would stay `running` until it became the first of its key.
 RELEASE_BACKLOG = Statement(
     sql="""
     WITH left_behind AS MATERIALIZED (
@@ -191,7 +196,7 @@ RELEASE_BACKLOG = Statement(
                   exception.until < statement_timestamp()
                   OR (exception.id = ANY (%(ids)s::bigint[]) AND exception.token = %(token)s::uuid)
               )
-          ) IS TRUE -- few run, many may have the key
+          ) IS TRUE -- avoids the key index: few entries run
         ORDER BY exception.due_at
         FOR NO KEY UPDATE SKIP LOCKED
     )

@@ -22,13 +22,14 @@ ROUTED_IN_RANGE = Statement(
       AND position <= %(high)s::bigint
     """
 )
-# A claim whose answer was lost.
+# Finds the lease of a claim whose reply was lost with the connection.
 FIND_LEASE = Statement(
     sql="""
     SELECT id, low, high, reclaims FROM pgbus_stream_leases WHERE token = %(token)s::uuid
     """
 )
-# A range whose end was not answered. One that is locked is being ended by what was sent: if that fails, it lapses.
+# Takes a range up again after the reply to its commit was lost. If the row is locked, that commit is still in progress,
+# so the row is skipped. If the commit then fails, the lease expires.
 BEGIN_AGAIN = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -45,7 +46,7 @@ BEGIN_AGAIN = Statement(
     """,
     locks=("stream_leases",),
 )
-# Another worker's range, once its lease has lapsed; one at a time, the lowest first.
+# Takes over the lowest range whose lease has expired.
 RECLAIM = Statement(
     sql="""
     WITH lapsed AS MATERIALIZED (
@@ -68,7 +69,7 @@ RECLAIM = Statement(
     """,
     locks=("stream_leases",),
 )
-# Waits for nobody: a row that is locked is ending, or being taken.
+# Renews the leases of ranges. Locked rows are skipped, because they are being committed or reclaimed.
 RENEW = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -114,11 +115,12 @@ COUNT_DEAD = Statement(
     FROM pgbus_stream_exceptions
     WHERE group_id = %(group)s::bigint
       AND position = ANY (%(positions)s::bigint[])
-      AND (status = 'dead') IS TRUE -- for no index to serve
+      AND (status = 'dead') IS TRUE -- keeps the planner from using the status index
     """
 )
-# The end of a range. Whoever finds no lease under its token has lost it, and enters nothing. What is not tried again brings
-# a copy of its entry, and keeps nothing of the log.
+# Ends a range: deletes its lease and stores its failures as retry entries. If no lease has this token, the worker has
+# lost the range and nothing is written. A failure that comes with a payload becomes a dead letter. It keeps that copy
+# of the entry, so it does not hold back retention.
 COMMIT = Statement(
     sql="""
     WITH lease AS (
@@ -146,8 +148,9 @@ COMMIT = Statement(
     """,
     locks=("stream_leases", "stream_keys"),
 )
-# What is left of a range, for anybody to go on with at once: it did not fail, so it counts as claimed once less. Nobody has
-# its new token, so one that is sent again, without an answer to the first, enters nothing twice.
+# Releases the unhandled rest of a range, so that any worker can reclaim it at once. The range did not fail, so
+# `reclaims` is lowered to cancel out the next reclaim. The token is replaced by a random one, so repeating this
+# statement after a lost reply does not store the failures twice.
 HAND_BACK = Statement(
     sql="""
     WITH lease AS (
@@ -176,7 +179,7 @@ HAND_BACK = Statement(
     """,
     locks=("stream_leases",),
 )
-# A range that has ended its workers before: each of its entries is tried alone from now on.
+# Splits a range that has repeatedly crashed its workers. Each entry becomes a retry entry that runs in isolation.
 TAKE_APART = Statement(
     sql="""
     WITH lease AS (
@@ -195,7 +198,8 @@ TAKE_APART = Statement(
     """,
     locks=("stream_leases", "stream_keys"),
 )
-# The ranges of a worker that is gone: nobody has to wait for their leases. `stopped`: it was asked to end.
+# Expires the leases of a worker that has exited, so that other workers need not wait for them. `stopped` is true if the
+# worker was asked to stop. The next reclaim is then not counted against the range.
 LAPSE = Statement(
     sql="""
     WITH held AS MATERIALIZED (

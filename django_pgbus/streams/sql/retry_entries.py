@@ -3,8 +3,9 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# The first of its key only, and only if no open range below has its key. `earlier` is asked for in a way that only
-# the index of the keys serves: by another, all exceptions of the group would be read for each.
+# Claims retry entries that are due. An entry with a key is claimed only if it is the first of its key and no lower
+# leased range has that key. The subquery `earlier` is written so that only the key index can serve it. With another
+# index, it would scan all of the group's retry entries for each candidate.
 CLAIM_EXCEPTIONS = Statement(
     sql="""
     WITH due AS MATERIALIZED (
@@ -48,8 +49,8 @@ CLAIM_EXCEPTIONS = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# The same for keys that are named. CLAIM_EXCEPTIONS passes over every entry that waits behind the first of its key: by
-# that alone, a key's backlog would take time by the square of its length.
+# Like CLAIM_EXCEPTIONS, but only for the given keys. CLAIM_EXCEPTIONS scans past every entry that waits behind the
+# first of its key, so using it to work through a key's backlog would take quadratic time.
 CLAIM_NEXT_OF_KEYS = Statement(
     sql="""
     WITH due AS MATERIALIZED (
@@ -71,7 +72,7 @@ CLAIM_NEXT_OF_KEYS = Statement(
           AND (
               (exception.status = 'ready' AND exception.due_at <= statement_timestamp())
               OR (exception.status = 'running' AND exception.until < statement_timestamp())
-          ) IS TRUE -- for no index to serve
+          ) IS TRUE -- keeps the planner from using the status index
           AND NOT EXISTS (
               SELECT FROM pgbus_stream_keys AS held
               JOIN pgbus_stream_leases AS lease ON lease.id = ANY (ARRAY[held.lease_id])
@@ -102,7 +103,8 @@ READ_EXCEPTION = LogStatement(
     WHERE exception.id = %(id)s::bigint
     """
 )
-# After a commit that was not answered. A locked row is being ended by that commit: if it fails, the lease expires.
+# Releases retry entries after the reply to their commit was lost. If a row is locked, that commit is still in progress,
+# so the row is skipped. If the commit then fails, the lease expires.
 RELEASE_EXCEPTIONS = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -153,7 +155,7 @@ EXCEPTION_FAILED = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# It keeps nothing of the log any more, so it carries a copy of its entry.
+# Turns a retry entry into a dead letter. It stores a copy of the payload, because retention may now drop the original.
 EXCEPTION_DIED = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions AS exception
@@ -190,7 +192,7 @@ REDRIVE = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# One that runs is left to its run.
+# Deletes retry entries and dead letters, except for those that are currently running.
 DISCARD = Statement(
     sql="""
     WITH chosen AS MATERIALIZED (

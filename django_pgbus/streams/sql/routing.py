@@ -23,8 +23,9 @@ LOCK_TO_ROUTE = LogStatement(
     """,
     locks=("stream_cursors",),
 )
-# The cursor is locked by an earlier statement of the same transaction, so this one sees what whoever held it before has
-# routed. Everything visible above the mark that has not been routed; the first row is the header.
+# Reads the visible entries above the cursor, and whether each has already been routed. An earlier statement of this
+# transaction has locked the cursor, so this one sees everything that previous lock holders routed. The row with
+# position 0 is a header.
 UNROUTED = LogStatement(
     sql="""
     WITH visible AS MATERIALIZED (
@@ -71,7 +72,8 @@ NOTE_ROUTED = Statement(
     FROM unnest(%(positions)s::bigint[]) AS routed (position)
     """
 )
-# A group that had claimed ranges before its code said to route is done with them when they are routed as well.
+# Advances the cursor of a routing group. The group may still have ranges or retry entries from before `route_to` was
+# added. In that case `committed` stays where it is until they have been routed too.
 MOVE_MARK = Statement(
     sql="""
     UPDATE pgbus_stream_cursors
@@ -92,7 +94,8 @@ MOVE_MARK = Statement(
     """,
     locks=("stream_cursors",),
 )
-# During a deployment, a worker without `route_to` may hold a range below the mark: it needs the rows to skip those entries.
+# Deletes the records of routed entries that the cursor has passed. During a deployment, a worker without `route_to` may
+# still hold a range below the cursor. The records for that range are kept, so that the worker skips those entries.
 FORGET_ROUTED = Statement(
     sql="""
     DELETE FROM pgbus_stream_routed
