@@ -123,7 +123,7 @@ async def fails_beside_a_call(number):
 
 def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool, outcomes, monkeypatch):  # noqa: F811
     judged = threading.Event()
-    monkeypatch.setattr("django_pgbus.tasks.execution.executor._cancelled", lambda run: judged.set())
+    monkeypatch.setattr("django_pgbus.tasks.execution.executor.outcome_if_cancelled", lambda call: judged.set())
     started(pool, "blocks")
     assert inside.wait(PATIENCE)
     started(pool, "fails_beside_a_call")

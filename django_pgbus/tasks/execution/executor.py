@@ -11,17 +11,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import threading
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
 from types import CoroutineType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from asgiref.sync import async_to_sync, sync_to_async
-from django.db import DatabaseError, OperationalError, transaction
+from django.db import DatabaseError, OperationalError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
@@ -32,44 +31,37 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle, tracing
 from django_pgbus.tasks.batching import batch
 from django_pgbus.tasks.execution import backoff, scope, sentry, sync_calls, unstorable
+from django_pgbus.tasks.execution.awaiting import await_uncancelled, await_while_leased, await_with_timeout
 from django_pgbus.tasks.execution.failures import Described, Scrub, describe, path_of, while_handling
+from django_pgbus.tasks.execution.reporting import (
+    announce,
+    asend_safely,
+    report_dead_letter,
+    report_failed_attempt,
+    send_safely,
+)
+from django_pgbus.tasks.execution.run_outcomes import (
+    Done,
+    HandBack,
+    Outcome,
+    Superseded,
+    outcome_if_cancelled,
+    outcome_if_skipped,
+    outcome_of_failure,
+    record_for_tracing,
+)
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
 from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
-T = TypeVar("T")
+__all__ = ["NOT_NOW", "Done", "Executor", "HandBack", "Outcome", "Run", "Superseded", "announce"]
+
+# A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
+_OWN_MODULES: Final = (__name__, await_with_timeout.__module__, asend_safely.__module__)
 
 CONFLICT_TRIES: Final = 3
-LEASE_POLL: Final = 0.05  # seconds between checks that a coroutine awaited in a job thread still has its lease
 NOT_NOW: Final = 5.0  # seconds until a job is tried again that could not be started, through no fault of its own
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Done:
-    """A transactional run, whose settlement was part of its own transaction."""
-
-    delivery: Delivery
-    ran_for: float
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Superseded:
-    """A run whose delivery is no longer the newest: there is nothing to write."""
-
-    delivery: Delivery
-    ran_for: float
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class HandBack:
-    """A run that was cancelled because its process stops: no attempt."""
-
-    delivery: Delivery
-    ran_for: float
-
-
-Outcome = HandBack | Success | PutOff | GaveUp | Done | Superseded
 
 
 class Executor:
@@ -111,19 +103,19 @@ class Executor:
 
     def run(self, run: Run) -> Outcome:
         """Call a sync function and return what it came to."""
-        if (instead := _not_started(run.delivery)) is not None:
+        if (instead := outcome_if_skipped(run.delivery)) is not None:
             return instead
         if not tracing.hooks:
             return self._run(run)
         with tracing.running_delivery(run.delivery) as about:
-            return _told(about, self._run(run))
+            return record_for_tracing(about, self._run(run))
 
     def _run(self, run: Run) -> Outcome:
         runnable, call = run.runnable, run.call
         if run.delivery.batch is not None:
             batch.running.set(run.delivery.batch)
         runnable.enter(call)
-        _say(runnable.begins, call)
+        send_safely(runnable.begins, call)
         call.began = time.monotonic()
         try:
             if runnable.policy.transactional:
@@ -138,12 +130,12 @@ class Executor:
 
     async def arun(self, run: Run) -> Outcome:
         """Await an async function and return what it came to; being cancelled once it has ended changes nothing."""
-        if (instead := _not_started(run.delivery)) is not None:
+        if (instead := outcome_if_skipped(run.delivery)) is not None:
             return instead
         if not tracing.hooks:
             return await self._arun(run)
         with tracing.running_delivery(run.delivery) as about:
-            return _told(about, await self._arun(run))
+            return record_for_tracing(about, await self._arun(run))
 
     async def _arun(self, run: Run) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -151,17 +143,17 @@ class Executor:
             batch.running.set(run.delivery.batch)
         runnable.enter(call)
         try:
-            await _asay(runnable.abegins(call))
+            await asend_safely(runnable.abegins(call))
             value = await self._acall(run)
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
             # Cancelled, whatever it raises then: a clean-up may fail, a library raise an error of its own instead.
-            if (instead := _cancelled(run)) is not None:
+            if (instead := outcome_if_cancelled(run.call)) is not None:
                 return instead
-            return await _in_peace(sync_to_async(self._after)(run, error))
+            return await await_uncancelled(sync_to_async(self._after)(run, error))
         ended = time.monotonic()
         with contextlib.suppress(asyncio.CancelledError):
-            await _asay(runnable.asucceeds(call, value))
+            await asend_safely(runnable.asucceeds(call, value))
         return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
 
     # --- calling --------------------------------------------------------------------------------------
@@ -190,10 +182,10 @@ class Executor:
         with self._watch.awaiting(run.delivery, timeout, self._armed):
             async with scope.stoppable(timeout):
                 try:
-                    return await _within(timeout, runnable.func(*positional, **call.kwargs))
+                    return await await_with_timeout(timeout, runnable.func(*positional, **call.kwargs))
                 finally:
                     if calls:
-                        await _in_peace(sync_calls.ended(calls))
+                        await await_uncancelled(sync_calls.ended(calls))
 
     def _await_returned(self, run: Run, coroutine: Awaitable[Any]) -> Any:
         """
@@ -204,7 +196,9 @@ class Executor:
         timeout = run.runnable.policy.timeout
         left = None if timeout is None else max(0.0, run.began + timeout - time.monotonic())
         with self._watch.awaiting(run.delivery, left, self._armed):
-            return async_to_sync(_while_leased)(run.delivery, _within(left, coroutine, declared=timeout))
+            return async_to_sync(await_while_leased)(
+                run.delivery, await_with_timeout(left, coroutine, declared=timeout)
+            )
 
     def _run_transactional(self, run: Run) -> Outcome:
         """
@@ -241,7 +235,7 @@ class Executor:
                     break
                 raise
             break
-        _say(run.runnable.succeeds, run.call, value)
+        send_safely(run.runnable.succeeds, run.call, value)
         return Done(delivery=run.delivery, ran_for=time.monotonic() - run.began)
 
     def _committed(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
@@ -258,8 +252,6 @@ class Executor:
 
     @staticmethod
     def _settled_before(run: Run) -> bool:
-        from django.db import connections
-
         for _ in range(10):
             connections[database()].close()
             try:
@@ -272,7 +264,7 @@ class Executor:
 
     def _succeeded(self, run: Run, value: Any, encoded: str) -> Outcome:
         ended = time.monotonic()
-        _say(run.runnable.succeeds, run.call, value)
+        send_safely(run.runnable.succeeds, run.call, value)
         return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
 
     def _after(self, run: Run, error: BaseException) -> Outcome:
@@ -281,7 +273,7 @@ class Executor:
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, Snooze):
             ended = time.monotonic()
-            _say(signals.task_snoozed.send_robust, sender=type(self), delivery=run.delivery, delay=error.seconds)
+            send_safely(signals.task_snoozed.send_robust, sender=type(self), delivery=run.delivery, delay=error.seconds)
             return PutOff(
                 delivery=run.delivery,
                 delay=error.seconds,
@@ -291,7 +283,7 @@ class Executor:
                 ended=ended,
             )
         if isinstance(error, TaskTimeout):
-            _say(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
+            send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
         return self._failed(run, error, run.runnable.policy.max_attempts)
 
     def _failed_before(self, run: Run, error: BaseException, limit: int) -> Outcome:
@@ -299,13 +291,13 @@ class Executor:
         if not tracing.hooks:
             return self._failed(run, error, limit)
         with tracing.running_delivery(run.delivery) as about:
-            return _told(about, self._failed(run, error, limit))
+            return record_for_tracing(about, self._failed(run, error, limit))
 
     def _failed(self, run: Run, error: BaseException, limit: int) -> Outcome:
         """Return what a failed attempt leads to, whatever else fails meanwhile: another one, or a dead letter."""
         try:
             scrub = _scrub_of(run)
-            failure = describe(error, __name__, scrub=scrub)
+            failure = describe(error, *_OWN_MODULES, scrub=scrub)
             # Django's log line, and that of a receiver which raises, print the exception being handled.
             return while_handling(failure.exc_info, partial(self._judged, run, error, failure, limit))
         except BaseException as worse:  # What an exception or an argument is to say of itself is the job's own code.
@@ -324,10 +316,10 @@ class Executor:
             delay = None if run.returned else self._delay(run, error)
             reason = "retry" if delay is not None else "gave_up"
         if delay is not None:
-            _announce_attempt(run, error, failure, delay)
+            report_failed_attempt(type(self), call, error, failure, delay)
         else:
-            _announce_final(run, error, failure, reason)
-        return _attempt_over(run, self._entry(run, error, failure.traceback), delay, reason, ended)
+            report_dead_letter(type(self), call, error, failure, reason)
+        return outcome_of_failure(run.call, self._entry(run, error, failure.traceback), delay, reason, ended)
 
     def _plainly_failed(self, run: Run, error: BaseException) -> Outcome:
         """Return what a failed attempt leads to by the defaults alone: nothing of the job's own code is called again."""
@@ -337,10 +329,10 @@ class Executor:
         text = f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
         entry = self._entry(run, error, text)
         if delivery.attempts >= limit or run.returned:
-            return _attempt_over(
-                run, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
+            return outcome_of_failure(
+                run.call, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
             )
-        return _attempt_over(run, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
+        return outcome_of_failure(run.call, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
 
     def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
         """Return a snooze for a run that `part` could not start: handed back, it would be claimed again at once."""
@@ -352,7 +344,7 @@ class Executor:
         announce("end of a run", error)
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
-        return _cancelled(run) or self._plainly_failed(run, error)
+        return outcome_if_cancelled(run.call) or self._plainly_failed(run, error)
 
     @staticmethod
     def _delay(run: Run, error: BaseException) -> float | None:
@@ -372,7 +364,7 @@ class Executor:
             return None
         lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
         with sentry.reported_once(lost, sentry.about_job(delivery)):
-            _say(
+            send_safely(
                 signals.task_dead_lettered.send_robust,
                 sender=type(self),
                 delivery=delivery,
@@ -425,47 +417,6 @@ class Run:
             return self.executor.without_outcome(self, error)
 
 
-def _announce_attempt(run: Run, error: BaseException, failure: Described, delay: float | None) -> None:
-    sender, delivery = type(run.executor), run.delivery
-    if delivery.topic is not None:
-        _say(
-            signals.event_failed.send_robust,
-            sender=sender,
-            delivery=delivery,
-            exception=error,
-            delay=delay,
-            traceback=failure.traceback,
-            exc_info=failure.exc_info,
-        )
-    elif delay is not None:
-        _say(
-            signals.attempt_failed.send_robust,
-            sender=sender,
-            delivery=delivery,
-            exception=error,
-            delay=delay,
-            traceback=failure.traceback,
-            exc_info=failure.exc_info,
-        )
-
-
-def _announce_final(run: Run, error: BaseException, failure: Described, reason: str) -> None:
-    delivery, runnable = run.delivery, run.call.runnable
-    with sentry.reported_once(failure.exc_info, sentry.about_job(delivery)):
-        _announce_attempt(run, error, failure, None)
-        by_django = runnable is not None and bool(_say(runnable.gives_up, run.call))
-        _say(
-            signals.task_dead_lettered.send_robust,
-            sender=type(run.executor),
-            delivery=delivery,
-            exception=error,
-            reason=reason,
-            traceback=failure.traceback,
-            exc_info=failure.exc_info,
-            logged=by_django or delivery.topic is not None,
-        )
-
-
 def _encoded(run: Run, value: Any) -> str:
     """Return the result as JSON, or raise InvalidPayload and rule out another attempt."""
     try:
@@ -496,108 +447,3 @@ def _scrub_of(run: Run) -> Scrub | None:
 def _last_traceback(delivery: Delivery) -> str:
     errors = history(delivery.errors).errors
     return f"{errors[-1].exception_class_path}: {errors[-1].traceback}" if errors else ""
-
-
-def _not_started(delivery: Delivery) -> Superseded | HandBack | None:
-    """Return the outcome of a delivery that must not start: it waited in the buffer while something happened to it."""
-    if delivery.may_be_taken_over(time.monotonic()):  # This process may have stood still for longer than a lease.
-        return Superseded(delivery=delivery, ran_for=0.0)
-    if delivery.discard:  # Given back, it is settled.
-        return HandBack(delivery=delivery, ran_for=0.0)
-    return None
-
-
-def _cancelled(run: Run) -> Superseded | HandBack | None:
-    """Return the outcome of a run that had to end for a reason that is not its own, and None for any other."""
-    if run.delivery.superseded:
-        return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
-    if run.delivery.hand_back or run.delivery.discard:
-        return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
-    return None
-
-
-def _attempt_over(run: Run, entry: dict[str, Any], delay: float | None, reason: str, ended: float) -> PutOff | GaveUp:
-    """Return the outcome of a failed attempt: the next one after `delay` seconds, or none."""
-    delivery, ran_for, told = run.delivery, ended - run.began, json.dumps(entry)
-    if delay is None:
-        return GaveUp(delivery=delivery, reason=reason, error=told, ran_for=ran_for, ended=ended)
-    return PutOff(delivery=delivery, delay=delay, reason=reason, error=told, ran_for=ran_for, ended=ended)
-
-
-def _told(about: tracing.Running, outcome: Outcome) -> Outcome:
-    """Return the outcome of a run, having told whoever traces it."""
-    match outcome:
-        case Success() | Done():
-            about.outcome = "succeeded"
-        case Superseded():
-            about.outcome = "superseded"
-        case HandBack():
-            about.outcome = "handed_back"
-        case GaveUp():
-            about.outcome = "dead"
-        case PutOff():
-            about.outcome = "snoozed" if outcome.reason == "snoozed" else "failed"
-    if isinstance(outcome, (PutOff, GaveUp)) and outcome.error is not None:
-        entry = json.loads(outcome.error)
-        about.exception, about.traceback = entry["exception"], entry["traceback"]
-    return outcome
-
-
-def announce(part: str, error: BaseException) -> None:
-    """Send `loop_failed`; if a receiver of that exits too, there is nobody left to tell."""
-    with contextlib.suppress(BaseException):
-        signals.loop_failed.send_robust(sender=Executor, part=part, exception=error)
-
-
-def _say(say: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-    """Call what sends a signal. Its receivers hear what a run has come to; one that exits does not change it."""
-    try:
-        return say(*args, **kwargs)
-    except BaseException as left:  # send_robust() catches what is an Exception.
-        announce(signals.RECEIVER, left)
-        return None
-
-
-async def _asay(saying: Awaitable[None]) -> None:
-    """Await what sends a signal, as `_say` does; only being cancelled is no matter of the receivers."""
-    try:
-        await saying
-    except asyncio.CancelledError:
-        raise
-    except BaseException as left:
-        await sync_to_async(announce)(signals.RECEIVER, left)  # Who hears of it may use the database.
-
-
-async def _in_peace(call: Awaitable[T]) -> T:
-    """Await to the end, however often this is cancelled."""
-    pending = asyncio.ensure_future(call)
-    while True:
-        try:
-            return await asyncio.shield(pending)
-        except asyncio.CancelledError:
-            if pending.cancelled():
-                raise
-
-
-async def _while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
-    """Await `call`. Cancel it and raise TaskSuperseded once another delivery has taken over."""
-    pending = asyncio.ensure_future(call)
-    while not pending.done():
-        if delivery.superseded:
-            pending.cancel()
-            await asyncio.gather(pending, return_exceptions=True)
-            raise TaskSuperseded("Another delivery took over.")
-        await asyncio.wait([pending], timeout=LEASE_POLL)
-    return pending.result()
-
-
-async def _within(seconds: float | None, call: Awaitable[T], *, declared: float | None = None) -> T:
-    if seconds is None:
-        return await call
-    try:
-        async with asyncio.timeout(seconds) as limit:
-            return await call
-    except TimeoutError as error:
-        if limit.expired():
-            raise TaskTimeout(f"The task ran longer than its timeout of {declared or seconds:g} s.") from error
-        raise
