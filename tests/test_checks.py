@@ -212,14 +212,14 @@ def test_transactional_tasks_and_models_elsewhere(settings, monkeypatch):
     monkeypatch.setattr(task_checks, "transactional_paths", {"shop.tasks.pay"})
     assert found() == {}
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
-    assert "(shop.tasks.pay) run in a transaction on 'default'; what they write to auth.User" in found()["pgbus.W003"]
+    assert "(shop.tasks.pay) run in a transaction on 'default'. Their writes to auth.User" in found()["pgbus.W003"]
     settings.DATABASE_ROUTERS = [Router(models={model._meta.label: "other" for model in apps.get_models()})]
     assert "where the project has no models" in found()["pgbus.E010"]
 
 
 def test_ordinary_tasks_and_models_elsewhere(settings):
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
-    assert "stored on 'default', auth.User elsewhere" in found()["pgbus.W011"]
+    assert "stored in the database 'default', but these models are not: auth.User" in found()["pgbus.W011"]
 
 
 GATEWAY = "gateway"
@@ -272,9 +272,9 @@ def test_one_key_that_parks_some_and_refuses_others(monkeypatch, waiting, other,
     said = found()
     assert list(said) == (["pgbus.E014"] if shared else [])
     if shared:
-        assert f"The limit {shared!r} is shared" in said["pgbus.E014"]
-        assert "full (shop.tasks.parks) and tasks that are refused then (shop.tasks.asks)" in said["pgbus.E014"]
-        assert "keys of their own" in said["pgbus.E014"]
+        assert f"The concurrency key {shared!r} is shared" in said["pgbus.E014"]
+        assert "limit (shop.tasks.parks) and tasks that are rejected (shop.tasks.asks)" in said["pgbus.E014"]
+        assert "different keys" in said["pgbus.E014"]
 
 
 def test_tasks_that_are_all_refused_may_share_a_key(monkeypatch):

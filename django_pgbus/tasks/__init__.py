@@ -1,13 +1,17 @@
 """
-Tasks: Django's Task API on PostgreSQL.
+Django's Task API on PostgreSQL. Users import `PgbusBackend`, `task` and `enqueue_many` from `django_pgbus`.
 
-`enqueue()` is one INSERT in the caller's transaction: rolled back, nothing happened; committed, it will run. Arguments
-that would not arrive as they were sent are refused before any SQL, and so is a task that no worker could import. A
-task keeps its id for life; its result says READY (in the line, delayed, or waiting for its next attempt), RUNNING,
-SUCCESSFUL or FAILED (dead letter or discarded) until `ARCHIVE_RETENTION` is over, also when its code is gone.
-A run that fails is tried again after a backoff, `max_attempts` times in all, then becomes a dead letter. With
-`transactional=True` the run and its settlement are one transaction. Every way a task enters, moves in or leaves the
-system stands in `lifecycle.py`.
+`enqueue()` is one INSERT in the caller's transaction, so the job runs only if that transaction commits. Arguments that
+JSON would change, and tasks that a worker could not import, are rejected before any SQL. A job keeps one id, and its
+result can be read until `ARCHIVE_RETENTION` has passed, even if the task's code was removed. A failed job is retried with
+a backoff, and becomes a dead letter after `max_attempts` attempts. With `transactional=True`, the task's writes and the
+job's completion commit together.
 
-`PgbusBackend`, `task` and `enqueue_many` are what users import, from `django_pgbus`.
+    task.py, decorators.py, policy.py   declare a task and validate its options
+    backend.py, enqueueing/             validate a call and store it as a job
+    lifecycle/                          every change of a job's state
+    execution/                          run a claimed job
+    batching/                           the `Batch` API
+    results.py, stats.py                read jobs
+    masking.py, redaction/              hide sensitive arguments
 """

@@ -1,4 +1,8 @@
-"""`PgbusBackend`: what `TASKS["..."]["BACKEND"]` names."""
+"""
+`PgbusBackend`, the class to name in `TASKS["..."]["BACKEND"]`.
+
+The backend validates a call and encodes its arguments. `enqueueing/storing.py` then stores the job.
+"""
 
 from __future__ import annotations
 
@@ -42,15 +46,15 @@ R = TypeVar("R")
 # Later and earlier times overflow when a reader converts them to its time zone.
 EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
 LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
-MOST_VALID: Final = 1000  # tasks that a backend remembers to be valid; using() makes a new one each time
+MAX_CACHED_TASKS: Final = 1000  # size of the cache of validated tasks; each using() call creates a new task
 
 
 class PgbusBackend(BaseTaskBackend):
     """
-    Tasks in PostgreSQL.
+    A Django task backend that stores jobs in PostgreSQL.
 
-    Nothing here imports a model or touches the database before something is enqueued or looked up: `@task` makes a
-    backend while modules are still being imported.
+    It imports no models and makes no queries until a job is enqueued or looked up, because `@task` creates the backend
+    while modules are still being imported.
     """
 
     task_class = PgbusTask
@@ -61,34 +65,35 @@ class PgbusBackend(BaseTaskBackend):
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        self._valid: dict[int, AnyTask] = {}  # by identity: comparing two tasks takes longer than validating one
-        # What a subclass asks may change from call to call.
-        self._remembers = type(self).validate_task is PgbusBackend.validate_task
+        # Keyed by id(), because comparing two tasks takes longer than validating one.
+        self._valid: dict[int, AnyTask] = {}
+        # A subclass's validate_task() may give a different answer each time, so it is never cached.
+        self._caches_validation = type(self).validate_task is PgbusBackend.validate_task
 
     def validate_task(self, task: AnyTask) -> None:
-        """Raise InvalidTask if no worker could run this task; `run_after` may be a timedelta, as Django documents."""
+        """Raise InvalidTask if no worker could run this task. `run_after` may be a datetime or a timedelta."""
         checked_queue(task.queue_name)
         _check_priority(task.priority)
         _check_run_after(task.run_after)
-        # Django's own check knows moments only.
+        # Django's check accepts only a datetime.
         super().validate_task(changed(task, run_after=None) if isinstance(task.run_after, timedelta) else task)
 
     def _validate_once(self, task: AnyTask) -> None:
-        """Raise InvalidTask as validate_task(). A task that passed is not asked again: only its `run_after` can go bad."""
+        """Call validate_task() and cache a success. A task with `run_after` is not cached, as it can become invalid."""
         if self._valid.get(id(task)) is task:
             return
         self.validate_task(task)
-        if self._remembers and task.run_after is None:
-            if len(self._valid) >= MOST_VALID:
+        if self._caches_validation and task.run_after is None:
+            if len(self._valid) >= MAX_CACHED_TASKS:
                 self._valid.clear()
             self._valid[id(task)] = task
 
     def enqueue(self, task: Task[P, R], args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult[P, R]:
         """
-        Store a task in the caller's transaction and return its result.
+        Store a job in the caller's transaction and return its result.
 
-        Raises InvalidTask, or InvalidPayload naming the argument, before any SQL; JobNotUnique or
-        ConcurrencyLimitExceeded where the task says so, and then nothing is stored.
+        An invalid task or argument raises InvalidTask or InvalidPayload before any SQL. A unique or limited task raises
+        JobNotUnique or ConcurrencyLimitExceeded if its `on_conflict` option requires that; nothing is stored then.
         """
         self._validate_once(task)
         path = checked_path(task)
@@ -96,10 +101,10 @@ class PgbusBackend(BaseTaskBackend):
         check_arguments(task, arguments.args, arguments.kwargs)
         if not tracing.hooks:
             return self._enqueue(task, path, arguments)
-        about = tracing.Sending(operation="send", destination=task.queue_name, task=path)
-        with tracing.sending(about):
-            result = self._enqueue(task, path, _carrying(arguments, about))
-            about.id = result.id
+        trace = tracing.Sending(operation="send", destination=task.queue_name, task=path)
+        with tracing.sending(trace):
+            result = self._enqueue(task, path, _with_headers(arguments, trace))
+            trace.id = result.id
         return result
 
     def _enqueue(self, task: Task[P, R], path: str, arguments: Payload) -> TaskResult[P, R]:
@@ -118,29 +123,23 @@ class PgbusBackend(BaseTaskBackend):
     def enqueue_many(
         self, task: AnyTask, rows: Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
     ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
-        """
-        Store a task once for each (args, kwargs), and return the results in that order.
-
-        All or none; but each row of a task that is unique or limited has an outcome of its own: where a single
-        enqueue would raise JobNotUnique or ConcurrencyLimitExceeded, that error stands in the place of its result.
-        Raises InvalidTask, or InvalidPayload naming row and argument, before any SQL.
-        """
+        """Store one job for each (args, kwargs) pair in `rows`. See `django_pgbus.enqueue_many()` for details."""
         self._validate_once(task)
         path = checked_path(task)
-        arguments = [_prepared(task, index, row) for index, row in enumerate(rows)]
+        arguments = [_prepare_row(task, index, row) for index, row in enumerate(rows)]
         if not tracing.hooks or not arguments:
             return self._store(task, path, arguments, joined())
-        about = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
-        with tracing.sending(about):
-            return self._store(task, path, [_carrying(one, about) for one in arguments], joined())
+        trace = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
+        with tracing.sending(trace):
+            return self._store(task, path, [_with_headers(one, trace) for one in arguments], joined())
 
     def enqueue_payloads(
         self, task: AnyTask, payloads: Sequence[Payload]
     ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
         """
-        Store one job per prepared payload, outside any batch. Internal: schedules use it.
+        Store one job per prepared payload, outside any batch. This is internal; schedules use it.
 
-        A job that the task's constraints refuse is returned as its error, whatever `on_conflict` says.
+        A job that a uniqueness key or a limit rejects is returned as an exception, regardless of `on_conflict`.
         """
         self.validate_task(task)
         for one in payloads:
@@ -167,7 +166,7 @@ class PgbusBackend(BaseTaskBackend):
         returns_refusals: bool = False,
     ) -> list[AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded]:
         batch = None if block is None else block.id
-        if not declares_any(task) and not (block is not None and block.keeps and not block.ended):
+        if not declares_any(task) and not (block is not None and block.buffers and not block.ended):
             work = self._work(task, path, "", batch=batch)
             enqueued = lifecycle.enqueue_many(work, [one.text for one in arguments])
             made = [results.fresh(task, one, given, self.alias) for one, given in zip(enqueued, arguments, strict=True)]
@@ -178,7 +177,7 @@ class PgbusBackend(BaseTaskBackend):
         works = [self._work(task, path, one.text, bind(task, one.args, one.kwargs), batch=batch) for one in arguments]
         if block is not None:
             block.check(works)
-            if block.keeps and (kept := block.keep(task, works, arguments, self.alias, type(self))) is not None:
+            if block.buffers and (kept := block.buffer(task, works, arguments, self.alias, type(self))) is not None:
                 return list(kept)
         entered = lifecycle.enter(works)
         return [
@@ -206,15 +205,15 @@ class PgbusBackend(BaseTaskBackend):
         return results.dropped(task, given, self.alias, error)
 
     def get_result(self, result_id: str) -> AnyTaskResult:
-        """Return the result of a task wherever it is, or raise TaskResultDoesNotExist, also for ids that cannot be."""
+        """Return the result of a job in any state. An unknown or malformed id raises TaskResultDoesNotExist."""
         id = results.parsed_id(result_id)
         found = None if id is None else lifecycle.find(id)
-        if found is None or found.topic is not None:  # a handler's copy of an event is no task
+        if found is None or found.topic is not None:  # Jobs with a topic run handlers, not tasks.
             raise TaskResultDoesNotExist(result_id)
         return results.stored(found, self.alias)
 
     def check(self, **kwargs: Any) -> list[Any]:
-        """Return what is wrong with this backend's entry in `TASKS`, and whether the app is installed."""
+        """Run the system checks for this backend's entry in `TASKS`."""
         return list(check_backend(self))
 
     def _work(
@@ -232,16 +231,16 @@ class PgbusBackend(BaseTaskBackend):
         )
 
 
-def _carrying(arguments: Payload, about: tracing.Sending) -> Payload:
-    return arguments._replace(text=tracing.carried(arguments.text, about.headers))
+def _with_headers(arguments: Payload, trace: tracing.Sending) -> Payload:
+    return arguments._replace(text=tracing.carried(arguments.text, trace.headers))
 
 
-def _prepared(task: AnyTask, index: int, row: Any) -> Payload:
+def _prepare_row(task: AnyTask, index: int, row: Any) -> Payload:
     match row:
         case [list() | tuple() as args, Mapping() as kwargs]:
             pass
         case _:
-            message = f"rows[{index}] is not a pair (args, kwargs) of a list and a dict."
+            message = f"rows[{index}] must be a pair (args, kwargs) of a list and a dict."
             raise InvalidPayload(message, path=f"rows[{index}]")
     try:
         arguments = prepare(args, kwargs)
@@ -252,11 +251,11 @@ def _prepared(task: AnyTask, index: int, row: Any) -> Payload:
 
 
 def _check_priority(priority: Any) -> None:
-    # Django's own check lets "5" and NaN fail with a TypeError or ValueError.
+    # Django's check would raise TypeError for "5" and ValueError for NaN, instead of InvalidTask.
     if not isinstance(priority, (int, float)) or priority != priority:
         raise InvalidTask(
             f"priority must be a whole number between {TASK_MIN_PRIORITY} and {TASK_MAX_PRIORITY}, "
-            f"not {short_repr(priority)}."
+            f"got {short_repr(priority)}."
         )
 
 
@@ -264,12 +263,12 @@ def _check_run_after(run_after: Any) -> None:
     if run_after is None:
         return
     if not isinstance(run_after, (datetime, timedelta)):
-        raise InvalidTask(f"run_after must be a datetime or a timedelta, not a {type(run_after).__name__}.")
+        raise InvalidTask(f"run_after must be a datetime or a timedelta, got {type(run_after).__name__}.")
     try:
-        # Python's dates end here, PostgreSQL's go on: it would be stored and could never be read back.
+        # PostgreSQL accepts a wider range of dates than Python, so such a value could not be read back.
         (datetime.now(UTC) + run_after if isinstance(run_after, timedelta) else run_after).astimezone(UTC)
     except (OverflowError, ValueError):
-        raise InvalidTask("run_after is outside the years 1 to 9999.") from None
+        raise InvalidTask("run_after must be within the years 1 to 9999.") from None
 
 
 def _due(run_after: datetime | timedelta | None) -> datetime | timedelta | None:

@@ -1,8 +1,8 @@
 """
-System checks of what `TASKS` and the tasks of a project declare.
+System checks for the `TASKS` setting and the project's tasks.
 
-They stand here and not in `django_pgbus/checks.py`, which lists all of them, because a backend has to answer Django's
-own check.
+They are defined here rather than in `django_pgbus.checks`, which registers the other checks, because
+`PgbusBackend.check()` needs to call one of them.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import limits, transactional_paths
 
-# What a function that depends on its arguments, or on anything else, cannot do without; each Python names more of them.
-DEPENDS: Final = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "LOAD_NAME", "IMPORT_NAME", "MAKE_FUNCTION")
-NO_PLAIN_CALL: Final = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+# A function without these opcodes returns a constant. They are matched as substrings, since new Pythons add variants.
+NON_CONSTANT_OPCODES: Final = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "LOAD_NAME", "IMPORT_NAME", "MAKE_FUNCTION")
+GENERATOR_OR_ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 
 def check_backend(backend: Any) -> Iterator[CheckMessage]:
-    """Yield what is wrong with one entry of TASKS; Django's own check of tasks asks for it."""
+    """Yield the problems with one entry of TASKS. Django calls this through `PgbusBackend.check()`."""
     where = f"TASKS[{backend.alias!r}]"
     if not apps.is_installed("django_pgbus"):
         yield Error(
@@ -45,44 +45,48 @@ def check_backend(backend: Any) -> Iterator[CheckMessage]:
     if backend.options:
         yield Warning(
             f"{where}['OPTIONS'] has no effect: {', '.join(map(str, backend.options))}.",
-            hint="The settings of pgbus stand in PGBUS.",
+            hint="Configure pgbus in the PGBUS setting.",
             id="pgbus.W006",
         )
 
 
 def check_transactional() -> Iterator[CheckMessage]:
-    """Yield where our tables and the models of the project are on different aliases (semantics 1.4, 7.1)."""
-    alias, tasks = database(), _some(sorted(transactional_paths))
+    """
+    Yield a message if the pgbus tables and the project's models use different databases.
+
+    A transaction covers one database, so enqueues and transactional tasks would not be atomic with those models' writes.
+    """
+    alias, tasks = database(), _first_few(sorted(transactional_paths))
     models = [model for model in apps.get_models() if model._meta.managed and model._meta.app_label != "pgbus"]
-    away = sorted(model._meta.label for model in models if router.db_for_write(model) != alias)
-    if away and not transactional_paths:
+    elsewhere = sorted(model._meta.label for model in models if router.db_for_write(model) != alias)
+    if elsewhere and not transactional_paths:
         yield Warning(
-            f"Tasks and events are stored on {alias!r}, {_some(away)} elsewhere: a transaction that writes these and "
-            "rolls back does not take back what it has enqueued.",
-            hint="Put the tables of pgbus on their alias, or enqueue in transaction.on_commit() and silence this check.",
+            f"Jobs and events are stored in the database {alias!r}, but these models are not: {_first_few(elsewhere)}. "
+            "Rolling back a transaction on their database does not undo the jobs that were enqueued during it.",
+            hint="Use the same database for pgbus, or enqueue in transaction.on_commit() and silence this check.",
             id="pgbus.W011",
         )
-    elif away and len(away) == len(models):
+    elif elsewhere and len(elsewhere) == len(models):
         yield Error(
             f"Transactional tasks ({tasks}) run in a transaction on {alias!r}, where the project has no models.",
-            hint="Put the tables of pgbus on the alias of the models, or leave transactional=True out.",
+            hint="Use the same database for pgbus and the models, or remove transactional=True.",
             id="pgbus.E010",
         )
-    elif away:
+    elif elsewhere:
         yield Warning(
-            f"Transactional tasks ({tasks}) run in a transaction on {alias!r}; what they write to {_some(away)} is not "
-            "part of it.",
-            hint="Make sure that they write none of these, or silence this check.",
+            f"Transactional tasks ({tasks}) run in a transaction on {alias!r}. Their writes to {_first_few(elsewhere)} "
+            "are not part of that transaction.",
+            hint="Make sure that these tasks do not write to those models, then silence this check.",
             id="pgbus.W003",
         )
 
 
 def check_limits() -> Iterator[CheckMessage]:
     """
-    Yield the keys that one task waits for and another is refused for (semantics 4.2).
+    Yield an error for each concurrency key that tasks share with incompatible `on_conflict` options.
 
-    An enqueue under `discard` or `raise` locks its key until the caller's transaction ends: whoever shares the key
-    under `block`, to wait for nobody, would wait for that. Only keys that no argument changes can be known here.
+    With `discard` or `raise`, an enqueue locks the key until the caller's transaction ends. Jobs that use the same key with
+    `block` would be held up by that lock. Only keys that do not depend on the arguments can be checked.
     """
     by_key: dict[str, dict[str, list[str]]] = {}
     for path, limit in sorted(limits.items()):
@@ -93,10 +97,10 @@ def check_limits() -> Iterator[CheckMessage]:
         if waiting and paths:
             refused = [path for others in paths.values() for path in others]
             yield Error(
-                f"The limit {key!r} is shared by tasks that are parked when it is full ({_some(waiting)}) and tasks that "
-                f"are refused then ({_some(refused)}): while a transaction that enqueued one of the latter is open, "
-                "nothing parked under the key goes on.",
-                hint="Give them the same on_conflict, or keys of their own.",
+                f"The concurrency key {key!r} is shared by tasks that wait at the limit ({_first_few(waiting)}) "
+                f"and tasks that are rejected ({_first_few(refused)}). While a transaction that enqueued one of the "
+                "latter is open, no waiting job with this key can start.",
+                hint="Give these tasks the same on_conflict, or different keys.",
                 id="pgbus.E014",
             )
 
@@ -105,20 +109,20 @@ def _constant_key(path: str, limit: Limit) -> str | None:
     """Return the key of a limit if every job of the task has the same, else None."""
     if limit.key is None:
         return path
-    if not isinstance(limit.key, FunctionType) or limit.key.__code__.co_flags & NO_PLAIN_CALL:
+    if not isinstance(limit.key, FunctionType) or limit.key.__code__.co_flags & GENERATOR_OR_ASYNC_FLAGS:
         return None
-    if any(name in step.opname for step in dis.get_instructions(limit.key) for name in DEPENDS):
+    if any(name in step.opname for step in dis.get_instructions(limit.key) for name in NON_CONSTANT_OPCODES):
         return None
     parameters = inspect.signature(limit.key, follow_wrapped=False).parameters.values()
     needed = [parameter for parameter in parameters if parameter.default is parameter.empty]
     by_name = {parameter.name: None for parameter in needed if parameter.kind is parameter.KEYWORD_ONLY}
-    by_place = [p for p in needed if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    positional = [p for p in needed if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
     try:
-        key: object = limit.key(*[None] * len(by_place), **by_name)
-    except Exception:  # it raises whatever it is given: the enqueue will say so
+        key: object = limit.key(*[None] * len(positional), **by_name)
+    except Exception:  # The key function always raises; enqueue() will report that.
         return None
     return key if isinstance(key, str) else None
 
 
-def _some(names: Sequence[str]) -> str:
+def _first_few(names: Sequence[str]) -> str:
     return ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")

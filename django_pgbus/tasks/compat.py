@@ -1,8 +1,7 @@
 """
-Django's Task API, from Django itself (6.0 and later) or from the `django-tasks` backport (5.2).
+Import Django's Task API from Django 6.0 and later, or from the `django-tasks` backport on Django 5.2.
 
-Everything else in this package imports these names from here; where the two spell a name differently, Django's
-spelling is used.
+The rest of the package imports these names from here. Where the two use different names, Django's name is used.
 """
 
 from __future__ import annotations

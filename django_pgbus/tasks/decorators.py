@@ -1,12 +1,12 @@
 """
-`ensures_uniqueness` and `limits_concurrency`, above or below `@task`.
+The decorators `ensures_uniqueness` and `limits_concurrency`. They work above or below `@task`.
 
     @ensures_uniqueness(key=lambda order_id: f"import-order-{order_id}")
     @limits_concurrency(to=4, key=lambda order_id: "gateway")
     @task
     def import_order(order_id): ...
 
-Below it they leave a note on the function, which the task reads when it is made.
+Below `@task`, they store their options in an attribute of the function, which `@task` then reads.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from django_pgbus.concurrency.policy import Key as LimitKey
 from django_pgbus.concurrency.policy import OnConflict as LimitOnConflict
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
-from django_pgbus.tasks.policy import NOTES, checked_limit, checked_unique
+from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE, checked_limit, checked_unique
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.uniqueness.policy import Key, OnConflict, Strategy, Unique
 
@@ -37,14 +37,17 @@ def ensures_uniqueness(
     on_conflict: OnConflict = "reject",
 ) -> Callable[[T], T]:
     """
-    Let at most one job per key be there; see `Unique` for what the options mean.
+    Prevent duplicate jobs: only one job at a time can hold a given key.
 
-    Raises InvalidTask where it is declared: without a `key`, a task that takes arguments would be one job for all.
+    `key` is a function that takes the task's arguments and returns a string. It is required if the task takes arguments.
+    `strategy` sets how long a job holds the key, and `on_conflict` sets what happens to a duplicate; see `Unique`.
+
+    Invalid options raise InvalidTask when the task is declared.
     """
-    _refuse(bare, "ensures_uniqueness(key=...)")
+    _reject_positional(bare, "ensures_uniqueness(key=...)")
     declared = Unique(key=key, strategy=strategy, on_conflict=on_conflict)
     checked_unique(declared)
-    return lambda target: _declared(target, "unique", declared)
+    return lambda target: _apply(target, "unique", declared)
 
 
 def limits_concurrency(
@@ -55,37 +58,42 @@ def limits_concurrency(
     on_conflict: LimitOnConflict = "block",
 ) -> Callable[[T], T]:
     """
-    Let at most `to` jobs of a key run at once; see `Limit` for what the options mean.
+    Allow at most `to` jobs with the same key to run at the same time, across all workers.
 
-    Raises InvalidTask where it is declared. A task has at most one limit.
+    `key` is a function that takes the task's arguments and returns a string. Without it, all jobs of the task share one
+    limit. See `Limit` for `duration` and `on_conflict`.
+
+    A task can have only one limit. Invalid options raise InvalidTask when the task is declared.
     """
-    _refuse(bare, "limits_concurrency(to=...)")
+    _reject_positional(bare, "limits_concurrency(to=...)")
     declared = Limit(to=to, key=key, duration=duration, on_conflict=on_conflict)
     checked_limit(declared)
-    return lambda target: _declared(target, "limit", declared)
+    return lambda target: _apply(target, "limit", declared)
 
 
-def _refuse(bare: tuple[Any, ...], instead: str) -> None:
+def _reject_positional(bare: tuple[Any, ...], usage: str) -> None:
     if bare:
-        raise InvalidTask(f"It takes its options by name: write @{instead} above the task or its function.")
+        raise InvalidTask(
+            f"This decorator takes keyword arguments only. Write @{usage} above the task or its function."
+        )
 
 
-def _declared(target: Any, option: str, declared: Any) -> Any:
+def _apply(target: Any, option: str, declared: Any) -> Any:
     if isinstance(target, Task):
         if getattr(target, option, None) is not None:
-            raise _twice(target.func, option)
+            raise _declared_twice(target.func, option)
         if isinstance(target, PgbusTask):
             return replace(target, **{option: declared})
         plain = {field.name: getattr(target, field.name) for field in fields(target)}
         return PgbusTask(**plain, **{option: declared})
     if not callable(target):
-        raise InvalidTask(f"{DECORATORS[option]} decorates a task or its function, not {short_repr(target)}.")
-    notes = dict(getattr(target, NOTES, {}))
-    if option in notes:
-        raise _twice(target, option)
-    setattr(target, NOTES, notes | {option: declared})
+        raise InvalidTask(f"{DECORATORS[option]} must decorate a task or a function, got {short_repr(target)}.")
+    options = dict(getattr(target, OPTIONS_ATTRIBUTE, {}))
+    if option in options:
+        raise _declared_twice(target, option)
+    setattr(target, OPTIONS_ATTRIBUTE, options | {option: declared})
     return target
 
 
-def _twice(function: Any, option: str) -> InvalidTask:
-    return InvalidTask(f"{DECORATORS[option]} is declared twice for {function.__name__}(); a task has at most one.")
+def _declared_twice(function: Any, option: str) -> InvalidTask:
+    return InvalidTask(f"{DECORATORS[option]} is declared twice for {function.__name__}(). Remove one of them.")

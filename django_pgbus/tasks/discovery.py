@@ -11,14 +11,14 @@ from django.utils.module_loading import module_has_submodule
 
 from django_pgbus import signals
 
-MODULES: Final = ("streams", "handlers")  # in this order: handlers may name streams
+MODULES: Final = ("streams", "handlers")  # Streams come first, because handlers may refer to them.
 
 
 def autodiscover(modules: Sequence[str] = MODULES, *, announce: bool = True) -> dict[str, Exception]:
     """
-    Import these modules of every installed app, and return {name of the module: why not} of those that failed.
+    Import these modules from every installed app. Return {module name: exception} for the imports that failed.
 
-    One that cannot be imported is announced, unless told otherwise; the others are imported all the same.
+    A failed import does not stop the others. It sends `handlers_not_loaded`, unless `announce` is false.
     """
     failed: dict[str, Exception] = {}
     for app in apps.get_app_configs():
@@ -30,8 +30,10 @@ def autodiscover(modules: Sequence[str] = MODULES, *, announce: bool = True) -> 
                 import_module(name)
             except KeyboardInterrupt:
                 raise
-            except BaseException as error:  # importing runs code of the project, which may even exit
-                failed[name] = error if isinstance(error, Exception) else ImportError(f"It raises {error!r}.")
+            except BaseException as error:  # Importing runs the project's code, which may call sys.exit().
+                failed[name] = (
+                    error if isinstance(error, Exception) else ImportError(f"Importing the module raised {error!r}.")
+                )
                 if announce:
                     signals.handlers_not_loaded.send_robust(
                         sender=None, app=app.name, module=module, exception=failed[name]

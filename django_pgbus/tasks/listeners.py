@@ -1,8 +1,8 @@
 """
-Who listens to Django's signals of tasks.
+Detect whether sending one of Django's task signals would have any effect.
 
-Django does, to write a log line. Where nobody else listens and that line would not be written, nobody needs a
-`TaskResult` either: making and sending it is a third of what a short run costs.
+Django always connects its own receivers, which write a log line. If there is no other receiver and that line would be
+dropped, the signal and its `TaskResult` can be skipped. They account for a third of the cost of a short job.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from django.utils.log import RequireDebugTrue
 from django_pgbus.tasks.compat import task_enqueued, task_finished, task_signals, task_started
 
 _log: Final[logging.Logger] = task_signals.logger
-_LOGGING: Final = logging.Logger.getEffectiveLevel.__code__.co_filename
+_LOGGING_FILE: Final = logging.Logger.getEffectiveLevel.__code__.co_filename
 
 
-def _djangos_own(signal: Signal) -> list[Any]:
-    """Return the entries of Django's own receivers; what an entry holds beside the receiver differs with its version."""
+def _django_receivers(signal: Signal) -> list[Any]:
+    """Return the entries of `signal.receivers` that Django added. Their layout varies between Django versions."""
     own = []
     for entry in signal.receivers:
         receiver = entry[1]() if isinstance(entry[1], weakref.ReferenceType) else entry[1]
@@ -32,27 +32,27 @@ def _djangos_own(signal: Signal) -> list[Any]:
     return own
 
 
-_own: Final = {signal: _djangos_own(signal) for signal in (task_enqueued, task_started, task_finished)}
+_django_entries: Final = {signal: _django_receivers(signal) for signal in (task_enqueued, task_started, task_finished)}
 
 
 def only_django_listens(signal: Signal) -> bool:
-    """Return whether nobody but Django itself listens, to whichever sender."""
-    return signal.receivers == _own[signal]
+    """Return whether Django's own logging receivers are the signal's only receivers."""
+    return signal.receivers == _django_entries[signal]
 
 
 def is_heard(signal: Signal, level: int) -> bool:
-    """Return whether anything comes of sending, where Django's own log line has this level."""
-    return signal.receivers != _own[signal] or (_log.isEnabledFor(level) and _is_written(level))
+    """Return whether the signal has another receiver, or Django's log line for it (at `level`) would be written."""
+    return signal.receivers != _django_entries[signal] or (_log.isEnabledFor(level) and _is_written(level))
 
 
 def _is_written(level: int) -> bool:
     """
-    Return whether a line of this level comes to anybody.
+    Return whether a log record of this level would reach any handler.
 
-    Django's default logging lets INFO through, and drops it in production: the only handler for it asks for DEBUG. An error
-    tracker takes its breadcrumbs from a method that it has replaced, and a filter may do anything.
+    Django's default logging enables INFO, but its only handler for INFO requires DEBUG=True. Assume that the record is used
+    if the logger has a filter, or if an error tracker has patched `callHandlers` to collect breadcrumbs.
     """
-    if _log.filters or not _is_stock(type(_log).callHandlers):
+    if _log.filters or not _is_unpatched(type(_log).callHandlers):
         return True
     logger: logging.Logger | None = _log
     handlers = 0
@@ -70,6 +70,6 @@ def asks_for_debug(handler: logging.Handler) -> bool:
     return RequireDebugTrue in map(type, handler.filters)  # Called for every job, so it avoids a generator.
 
 
-def _is_stock(method: Any) -> bool:
-    """Return whether it is written in the logging module; a wrapper has that name, too, but not that code."""
-    return type(method) is FunctionType and method.__code__.co_filename == _LOGGING
+def _is_unpatched(method: Any) -> bool:
+    """Return whether `method` is the logging module's original. A wrapper can copy its name but not its code object."""
+    return type(method) is FunctionType and method.__code__.co_filename == _LOGGING_FILE

@@ -1,4 +1,4 @@
-"""Tasks by their path: what a worker does to find one, and whether it would."""
+"""Import a task by its dotted path, and check at enqueue time that a worker will be able to."""
 
 from __future__ import annotations
 
@@ -11,23 +11,23 @@ from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 
 
 def find_task(path: str) -> AnyTask:
-    """Return the task at `package.module.name`, or raise ImportError saying what is there instead."""
+    """Return the task at a dotted path. Raises ImportError if the path does not lead to a task."""
     found = imported(path, "task")
     if not isinstance(found, Task):
-        raise ImportError(f"The task {path} cannot be run: there is a {type(found).__name__}, not a task.")
+        raise ImportError(f"The task {path} cannot be run: expected a task at that path, got {type(found).__name__}.")
     return found
 
 
 def task_at(path: str) -> AnyTask | None:
-    """Return the task at a stored path, or None where this process cannot import it."""
+    """Return the task at a dotted path, or None if this process cannot import it."""
     try:
         return find_task(path)
-    except (Exception, SystemExit):  # importing runs code of the project
+    except (Exception, SystemExit):  # Importing runs the project's code, which may raise anything.
         return None
 
 
 def imported(path: str, what: str) -> Any:
-    """Return what stands at `package.module.name`, or raise ImportError; `what` it should be is a task or a handler."""
+    """Return the object at a dotted path, or raise ImportError. `what` is "task" or "handler", for the message."""
     names = path.split(".")
     if len(names) < 2 or not all(name.isidentifier() for name in names):
         raise ImportError(f"{short_repr(path)} is not the path of a {what}.")
@@ -37,8 +37,8 @@ def imported(path: str, what: str) -> Any:
             found: Any = import_module(module_name)
         except ModuleNotFoundError as error:
             if error.name is None or not f"{module_name}.".startswith(f"{error.name}."):
-                raise  # the module is there, and imports something that is not
-            continue  # perhaps a class in a module
+                raise  # The module exists, but one of its own imports is missing.
+            continue  # Try a shorter module name: the path may go through a class.
         for name in rest:
             try:
                 found = getattr(found, name)
@@ -47,13 +47,11 @@ def imported(path: str, what: str) -> Any:
                     f"The {what} {shorten(path, 500)} cannot be imported: {module_name} has no {short_repr(name)}."
                 ) from None
         return found
-    raise ImportError(
-        f"The {what} {shorten(path, 500)} cannot be imported: there is no module {short_repr(names[0])} or what is below it."
-    )
+    raise ImportError(f"The {what} {shorten(path, 500)} cannot be imported: no module named {short_repr(names[0])}.")
 
 
 def checked_path(task: AnyTask) -> str:
-    """Return the path at which workers will find this very task, or raise InvalidTask."""
+    """Return the task's dotted path. Raises InvalidTask if a worker would not find this task there."""
     func = task.func
     if func.__module__ == "__main__":
         raise InvalidTask(f"Workers cannot import {func.__name__!r} from a script: move the task into a module.")
@@ -64,6 +62,6 @@ def checked_path(task: AnyTask) -> str:
         return task.module_path
     there = "nothing" if found is None else "another task" if isinstance(found, Task) else f"a {type(found).__name__}"
     raise InvalidTask(
-        f"Workers look for this task at {task.module_path}, where there is {there}: "
-        f"bind the task to its function's own name, {func.__name__!r}."
+        f"Workers import this task from {task.module_path}, but would find {there} there. "
+        f"Assign the task to the name of its function, {func.__name__!r}."
     )

@@ -1,8 +1,8 @@
 """
-Arguments as people may see them.
+Mask the sensitive arguments of a job for display.
 
-What a task declares as `sensitive` is masked in results' repr, in recorded errors and in the admin. A task whose
-code is gone cannot say what is sensitive, so all its arguments are masked.
+Arguments that a task lists in `sensitive` are masked in the repr of results, in stored errors and in the admin. If a task
+cannot be imported, its `sensitive` option is unknown, so all of its arguments are masked.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from django_pgbus.tasks.redaction.scrubbing import Scrubber
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django, not in its stubs
-    """A result whose repr, which ends up in logs and error reports, does not tell what is sensitive."""
+    """A TaskResult whose repr masks sensitive arguments, because reprs end up in logs and error reports."""
 
     def __post_init__(self) -> None:
-        """Take the arguments as they are: all of ours come from JSON, Django's would be walked through once more."""
+        """Skip Django's normalization of the arguments, which were already decoded from JSON."""
 
     def __repr__(self) -> str:
         args, kwargs = masked(self.task, self.args, self.kwargs)
@@ -36,7 +36,7 @@ class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django
 
 
 def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
-    """Return the arguments with every sensitive one masked, given by position or by name."""
+    """Return (args, kwargs) with the sensitive arguments masked, whether they were passed by position or by keyword."""
     if is_missing(task):
         return [MASK] * len(args), dict.fromkeys(kwargs, MASK)
     hidden = policy_of(task).sensitive
@@ -65,17 +65,17 @@ def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) ->
 
 
 def scrubbed(text: str, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-    """Return a text, such as a traceback, without the sensitive values of a run: exceptions like to quote them."""
+    """Return `text`, such as a traceback, with the values of the call's sensitive arguments masked."""
     return without(text, secrets_of(task, args, kwargs))
 
 
 def without(text: str, secrets: Iterable[Any]) -> str:
-    """Return a text in which these values are masked. For several texts, make one Scrubber and reuse it."""
+    """Return `text` with these values masked. To mask several strings, create one Scrubber and reuse it."""
     return Scrubber(secrets)(text)
 
 
 def value_without(value: Any, scrub: Callable[[str], str]) -> Any:
-    """Return what JSON holds without what it quotes, as text or as a number; `scrub` takes it out of a text."""
+    """Return a copy of a JSON value with `scrub` applied to every key, string and number in it."""
     match value:
         case dict():
             return {scrub(key): value_without(inner, scrub) for key, inner in value.items()}
@@ -89,7 +89,7 @@ def value_without(value: Any, scrub: Callable[[str], str]) -> Any:
 
 
 class Masked(Exception):
-    """Stands in for an exception of a run with sensitive arguments where it would be logged."""
+    """The base class of the masked exception copies that are logged for jobs with sensitive arguments."""
 
 
 def _has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
@@ -105,7 +105,7 @@ def _has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[
 
 @lru_cache(maxsize=512)
 def _parameters(func: Callable[..., Any], takes_context: bool) -> tuple[list[str], str, set[str], str]:  # noqa: FBT001
-    """Return the names taken by position, the name of *args, all names, the name of **kwargs."""
+    """Return the positional parameter names, the name of *args, all parameter names, and the name of **kwargs."""
     parameters = list(inspect.signature(func).parameters.values())[1 if takes_context else 0 :]
     by_position = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
     return (

@@ -1,8 +1,8 @@
 """
-A stand-in for a task whose code is gone, renamed, or not deployed here yet.
+A placeholder for a task that cannot be imported, because it was removed, renamed or not deployed here yet.
 
-Its result can still be read and shown: path, queue and arguments are those that were stored. It cannot be enqueued, and
-calling it raises ImportError.
+The placeholder lets the job's result be read and displayed, with the stored path, queue and arguments. It cannot be
+enqueued, and calling it raises ImportError.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from django_pgbus.tasks.task import PgbusTask, unchecked
 
 
 def missing_task(path: str, *, priority: int, backend: str, queue_name: str) -> AnyTask:
-    """Return a stand-in for the task at `path`."""
+    """Return a placeholder for the task at `path`."""
     return unchecked(
         PgbusTask,
         func=_function(path),
@@ -36,11 +36,11 @@ def missing_task(path: str, *, priority: int, backend: str, queue_name: str) -> 
 
 
 def is_missing(task: AnyTask) -> bool:
-    """Return whether a task is only a stand-in."""
+    """Return whether `task` is a placeholder for a task that cannot be imported."""
     return hasattr(task.func, "pgbus_missing")
 
 
-@lru_cache(maxsize=256)  # two results of one task name one function, so that they compare equal
+@lru_cache(maxsize=256)  # Reuse the function, so that two results of the same task compare equal.
 def _function(path: str) -> Callable[..., Any]:
     def missing(*args: Any, **kwargs: Any) -> Any:
         raise ImportError(f"The task {path} cannot be imported.")

@@ -1,8 +1,8 @@
 """
-The walk over a value that is not plain JSON already: made plain, or refused with the path to the fault.
+Convert a value to plain JSON types, or raise an error with the path of the part that cannot be converted.
 
-Slow, and only taken when something was noticed (`payload.py`). Messages name types and places, never values: they end
-up in logs.
+This is slow, so `payload.py` uses it only when its fast path fails. Error messages name types and paths but never
+values, because they end up in logs.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 
-# Ruby's JSON stops here too. Far below what Python's recursion, PostgreSQL's parser or any reader can take.
+# The same limit as Ruby's JSON parser, and far below the recursion limits of Python and PostgreSQL.
 MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _BYTES = (bytes, bytearray, memoryview)
 
 
-class _Fault(Exception):
+class _InvalidValue(Exception):
     def __init__(self, problem: str, remedy: str, *, error: type[InvalidPayload] = InvalidPayload) -> None:
         super().__init__(problem)
         self.problem, self.remedy, self.error = problem, remedy, error
@@ -35,16 +35,16 @@ class _Fault(Exception):
 
 
 def made_plain(value: Any, name: str) -> Any:
-    """Return the value as lists, dicts, texts, numbers, booleans and None, or raise InvalidPayload with its path."""
+    """Return `value` as lists, dicts, strings, numbers, booleans and None. Error paths start with `name`."""
     try:
         return _plain(value, [])
-    except _Fault as fault:
-        path = name + "".join(_shortened(fault.path[::-1]))
-        raise fault.error(f"{path} {fault.problem}. {fault.remedy}", path=path) from None
+    except _InvalidValue as invalid:
+        path = name + "".join(_shortened(invalid.path[::-1]))
+        raise invalid.error(f"{path} {invalid.problem}. {invalid.remedy}", path=path) from None
 
 
 def deeper_than(limit: int, value: Any) -> bool:
-    """Return whether containers stand in one another more than `limit` deep, level by level; never for cyclic ones."""
+    """Return whether lists and dicts are nested more than `limit` levels deep. Do not pass a cyclic value."""
     level = [value]
     for _ in range(limit + 1):
         level = [
@@ -58,78 +58,80 @@ def deeper_than(limit: int, value: Any) -> bool:
     return True
 
 
-def _plain(value: Any, above: list[int]) -> Any:
+def _plain(value: Any, ancestors: list[int]) -> Any:
     if value is None or value is True or value is False:
         return value
     if isinstance(value, str):
-        return _text(value, "contains")
+        return _string(value, "contains")
     if isinstance(value, int):
-        return _whole(value)
+        return _integer(value)
     if isinstance(value, float):
         if not math.isfinite(value):
-            raise _Fault(f"is {float(value)!r}, which JSON cannot hold", "Pass None, or leave it out.")
+            raise _InvalidValue(f"is {float(value)!r}, which is not JSON serializable", "Pass None, or leave it out.")
         return float(value)
     if isinstance(value, Mapping) or (isinstance(value, Sequence) and not isinstance(value, _BYTES)):
-        if id(value) in above:
-            raise _Fault("contains itself", "Pass a value without cycles.")
-        if len(above) >= MAX_DEPTH:
-            raise _Fault(f"is more than {MAX_DEPTH} levels deep", "Flatten it, or store it and pass its key.")
-        above.append(id(value))
-        plain = _dict(value, above) if isinstance(value, Mapping) else _list(value, above)
-        above.pop()
+        if id(value) in ancestors:
+            raise _InvalidValue("contains itself", "Pass a value without cycles.")
+        if len(ancestors) >= MAX_DEPTH:
+            raise _InvalidValue(f"is more than {MAX_DEPTH} levels deep", "Flatten it, or store it and pass its key.")
+        ancestors.append(id(value))
+        plain = _dict(value, ancestors) if isinstance(value, Mapping) else _list(value, ancestors)
+        ancestors.pop()
         return plain
-    raise _Fault(f"is {_a(value)}, which JSON cannot hold", _instead_of(value), error=InvalidPayloadType)
+    raise _InvalidValue(
+        f"is {_type_with_article(value)}, which is not JSON serializable", _remedy_for(value), error=InvalidPayloadType
+    )
 
 
-def _list(value: Iterable[Any], above: list[int]) -> list[Any]:
+def _list(value: Iterable[Any], ancestors: list[int]) -> list[Any]:
     plain = []
     for index, part in enumerate(value):
         try:
-            plain.append(_plain(part, above))
-        except _Fault as fault:
-            fault.path.append(f"[{index}]")
+            plain.append(_plain(part, ancestors))
+        except _InvalidValue as invalid:
+            invalid.path.append(f"[{index}]")
             raise
     return plain
 
 
-def _dict(value: Mapping[Any, Any], above: list[int]) -> dict[str, Any]:
+def _dict(value: Mapping[Any, Any], ancestors: list[int]) -> dict[str, Any]:
     plain = {}
     for key, part in value.items():
         if not isinstance(key, str):
             shown = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
-            raise _Fault(
-                f"has {shown} of type {type(key).__name__}; in JSON keys are texts",
-                "Write str(key) yourself, and expect a text where it is read.",
+            raise _InvalidValue(
+                f"has {shown} of type {type(key).__name__}, but JSON keys must be strings",
+                "Convert it with str(key), and expect a string when you read it.",
                 error=InvalidPayloadType,
             )
-        name = _text(key, "has a key with")
+        name = _string(key, "has a key with")
         try:
-            plain[name] = _plain(part, above)
-        except _Fault as fault:
-            fault.path.append(f"[{name if len(name) <= 60 else name[:57] + '...'!r}]")
+            plain[name] = _plain(part, ancestors)
+        except _InvalidValue as invalid:
+            invalid.path.append(f"[{name if len(name) <= 60 else name[:57] + '...'!r}]")
             raise
     return plain
 
 
-def _text(value: str, contains: str) -> str:
+def _string(value: str, contains: str) -> str:
     if (at := value.find("\x00")) >= 0:
-        raise _Fault(
+        raise _InvalidValue(
             f"{contains} a NUL character (at {at}), which PostgreSQL cannot store",
             'Remove it: value.replace("\\x00", "").',
         )
     if found := _SURROGATE.search(value):
-        raise _Fault(
-            f"{contains} half of a surrogate pair (U+{ord(found[0]):04X} at {found.start()}), which is no valid text",
+        raise _InvalidValue(
+            f"{contains} half of a surrogate pair (U+{ord(found[0]):04X} at {found.start()}), which is not valid Unicode",
             'Replace it: value.encode("utf-8", "replace").decode().',
         )
     return str.__str__(value)
 
 
-def _whole(value: int) -> int:
+def _integer(value: int) -> int:
     try:
         int.__repr__(value)
-    except ValueError:  # sys.set_int_max_str_digits: the worker could not read it either
-        raise _Fault("is a whole number with too many digits for Python to write", "Pass hex(value).") from None
+    except ValueError:  # Exceeds sys.get_int_max_str_digits(), so the worker could not parse it either.
+        raise _InvalidValue("is an integer with too many digits for Python to serialize", "Pass hex(value).") from None
     return int(value)
 
 
@@ -137,12 +139,12 @@ def _shortened(path: list[str]) -> list[str]:
     return path if len(path) <= 10 else [*path[:8], "..."]
 
 
-def _a(value: Any) -> str:
+def _type_with_article(value: Any) -> str:
     name = type(value).__name__
     return f"an {name}" if name[:1] in "aeiouAEIOU" else f"a {name}"
 
 
-def _instead_of(value: Any) -> str:
+def _remedy_for(value: Any) -> str:
     # Imported here, since a module with tasks may be imported before Django is set up.
     from django.db.models import Model, QuerySet
     from django.utils.functional import Promise
@@ -174,4 +176,4 @@ def _instead_of(value: Any) -> str:
         return "Pass dataclasses.asdict(value)."
     if isinstance(value, Iterable):
         return "Pass list(value)."
-    return "Pass the texts, numbers, lists and dicts that it can be built from."
+    return "Pass the strings, numbers, lists and dicts that it can be built from."

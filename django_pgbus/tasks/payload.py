@@ -1,13 +1,12 @@
 """
-What a task is given and what it returns, as JSON text.
+Encode and decode a job's arguments and return value as JSON.
 
-What is written here reads back as what was given, on every PostgreSQL and with or without orjson; the rest is refused
-before any SQL, naming the argument: an error inside PostgreSQL would end the caller's transaction. Tuples become lists
-and other mappings and sequences their plain kin, as Django's own backends do it; bytes are refused, since JSON would
-make them text.
+An accepted value decodes to what was passed in, on every PostgreSQL version and with or without orjson. Other values are
+rejected before any SQL, because an error in PostgreSQL would abort the caller's transaction. As in Django's own backends,
+other sequences become lists and other mappings become dicts. Bytes are rejected, since JSON would turn them into strings.
 
-The fast path writes, reads back and compares, all in C. Only what does not compare equal is walked in Python
-(`plain.py`), either to be made plain or to find what is wrong with it.
+The fast path encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` walk the value in
+Python, to convert it or to find the invalid part.
 """
 
 from __future__ import annotations
@@ -31,12 +30,12 @@ _STRICT = orjson and (
 _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, check_circular=False, separators=(",", ":")).encode
 _decode = json.JSONDecoder().raw_decode
 
-# What may be wrong with a value while it is written; which of them it is, the walk finds out.
-_REFUSED = (TypeError, ValueError, OverflowError, RecursionError)
+# The errors that a JSON library raises for an invalid value. `made_plain` then finds the exact cause.
+_JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 
 
 class Payload(NamedTuple):
-    """Arguments as text, and as the worker will see them."""
+    """A job's arguments, both as JSON and as the worker will decode them."""
 
     text: str
     args: list[Any]
@@ -44,82 +43,82 @@ class Payload(NamedTuple):
 
 
 def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-    """Return the arguments as JSON text, or raise InvalidPayload naming the one that cannot be stored."""
+    """Return the arguments as JSON, or raise InvalidPayload naming the argument that cannot be stored."""
     return prepare(args, kwargs).text
 
 
 def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
-    """Return the arguments as text and as read back, or raise InvalidPayload naming the one that cannot be stored."""
+    """Return the arguments as a `Payload`, or raise InvalidPayload naming the argument that cannot be stored."""
     document = {"args": list(args), "kwargs": kwargs}
-    raw, seen = _fast(document) or _walked({name: made_plain(part, name) for name, part in document.items()})
+    raw, decoded = _fast(document) or _round_trip({name: made_plain(part, name) for name, part in document.items()})
     if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
-        raise _too_large("The arguments take", raw, seen)
-    return Payload(raw.decode(), seen["args"], seen["kwargs"])
+        raise _too_large("The arguments take", raw, decoded)
+    return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
 
 
 def decode(text: str) -> tuple[list[Any], dict[str, Any]]:
-    """Return the stored arguments, or raise InvalidPayload saying why they cannot be read."""
+    """Return the stored (args, kwargs). Raises InvalidPayload if they cannot be decoded."""
     document = decode_value(text)
     if isinstance(document, dict):  # Matching a pattern takes three times as long.
         args, kwargs = document.get("args"), document.get("kwargs")
         if isinstance(args, list) and isinstance(kwargs, dict):
             return args, kwargs
-    raise InvalidPayload('The stored arguments have not the shape {"args": [...], "kwargs": {...}}.')
+    raise InvalidPayload('The stored arguments do not have the shape {"args": [...], "kwargs": {...}}.')
 
 
 def decode_value(text: str) -> Any:
-    """Return what is stored, or raise InvalidPayload saying why it cannot be read."""
+    """Decode a stored JSON value. Raises InvalidPayload if it is not valid JSON."""
     try:
         return _read(text)
-    except _REFUSED as error:
+    except _JSON_ERRORS as error:
         # `from None`: a JSONDecodeError carries the whole document, secrets included.
         raise InvalidPayload(f"The stored arguments cannot be read: {error}.") from None
 
 
 def encode_result(value: Any) -> str:
-    """Return what a task returned as JSON text, or raise InvalidPayload naming the part that cannot be stored."""
-    if value is None:  # as most tasks do
+    """Return a task's return value as JSON, or raise InvalidPayload naming the part that cannot be stored."""
+    if value is None:  # the common case
         return "null"
     return encode_value(value, "result", "The return value takes")
 
 
 def encode_value(value: Any, name: str, takes: str) -> str:
     """
-    Return a value as JSON text, or raise InvalidPayload naming the part that cannot be stored.
+    Return a value as JSON, or raise InvalidPayload naming the part that cannot be stored.
 
-    `name` is what the value is called in that error, `takes` how a sentence about its size begins.
+    `name` is the value's name in that error. `takes` starts the message about its size, as in "The properties take".
     """
-    raw, _ = _fast(value) or _walked(made_plain(value, name))
+    raw, _ = _fast(value) or _round_trip(made_plain(value, name))
     if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
         raise _too_large(takes, raw, {}, name)
     return raw.decode()
 
 
 def decode_result(text: str | None) -> Any:
-    """Return what the task had returned, or None if nothing readable is stored."""
+    """Return the stored return value, or None if it is missing or cannot be decoded."""
     if text is None:
         return None
     try:
         return _read(text)
-    except _REFUSED:
+    except _JSON_ERRORS:
         return None
 
 
 def _fast(value: Any) -> tuple[bytes, Any] | None:
-    """Return the text and the value as read back, or None if it needs a walk."""
+    """Return the JSON and its decoded value, or None if the value must go through `made_plain` first."""
     try:
-        raw, seen = _through_orjson(value) or _through_json(value)
-        # With a backslash before it, the NUL is a false alarm; the walk knows.
-        if seen == value and b"\\u0000" not in raw:
+        raw, decoded = _through_orjson(value) or _through_json(value)
+        # An escaped backslash followed by "u0000" also matches here. `made_plain` accepts it.
+        if decoded == value and b"\\u0000" not in raw:
             brackets = raw.count(b"[") + raw.count(b"{")
             if brackets <= MAX_DEPTH or not deeper_than(MAX_DEPTH, value):
-                return raw, seen
-    except _REFUSED:
+                return raw, decoded
+    except _JSON_ERRORS:
         pass
     return None
 
 
-def _walked(plain: Any) -> tuple[bytes, Any]:
+def _round_trip(plain: Any) -> tuple[bytes, Any]:
     return _through_orjson(plain) or _through_json(plain)
 
 
@@ -128,7 +127,7 @@ def _through_orjson(value: Any) -> tuple[bytes, Any] | None:
         return None
     try:
         raw = orjson.dumps(value, option=_STRICT)
-    except TypeError:  # integers beyond 64 bit, keys of a subclass of str, and whatever JSON cannot hold
+    except TypeError:  # Raised for integers over 64 bits, keys of a str subclass, and non-JSON types.
         return None
     return raw, orjson.loads(raw)
 
@@ -142,7 +141,7 @@ def _read(text: str) -> Any:
     if orjson is not None:
         try:
             value = orjson.loads(text)
-            # orjson reads large integers as floats, silently. What writes back the same was read rightly.
+            # orjson silently decodes large integers as floats. Trust the value only if it encodes to the same JSON.
             if orjson.dumps(value) == text.encode():
                 return value
         except (TypeError, ValueError):

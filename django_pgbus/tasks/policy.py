@@ -1,4 +1,4 @@
-"""What a user declares about a task, checked where it is declared."""
+"""The options of a task, and the functions that validate them when the task is declared."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyT
 from django_pgbus.uniqueness import policy as uniqueness
 from django_pgbus.uniqueness.policy import Unique
 
-# Where a function keeps what was declared about it before it became a task.
-NOTES: Final = "_pgbus_declared"
+# The function attribute in which decorators below `@task` store their options.
+OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
 
 # The second argument is the TaskResult of a task, the Event of a handler.
 Backoff = Callable[[BaseException, Any], float | timedelta | None]
 
 
 class InvalidTaskQueue(InvalidQueue, InvalidTask):
-    """The task names a queue that cannot be used; Django's name for it and ours."""
+    """The task's queue name is invalid. Can be caught as InvalidQueue or as Django's InvalidTask."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Policy:
-    """How a task is to be run. `timeout` is in seconds; `max_attempts` counts runs, the first included."""
+    """The options that control how a job runs. `timeout` is in seconds; `max_attempts` includes the first attempt."""
 
     max_attempts: int
     backoff: Backoff | None = None
@@ -42,7 +42,7 @@ class Policy:
 
 
 def policy_of(task: AnyTask) -> Policy:
-    """Return the policy in force for a task; a task made by Django's own decorator may declare nothing."""
+    """Return a task's options with defaults applied. A plain Django task has none of these attributes."""
     return Policy(
         max_attempts=getattr(task, "max_attempts", None) or get_settings().MAX_ATTEMPTS,
         backoff=getattr(task, "backoff", None),
@@ -53,7 +53,7 @@ def policy_of(task: AnyTask) -> Policy:
 
 
 def checked_queue(name: object) -> str:
-    """Return the name of a queue, or raise InvalidTaskQueue saying what is wrong with it."""
+    """Return the queue name, or raise InvalidTaskQueue if tasks cannot use it."""
     try:
         checked = check_name(name)
     except InvalidQueue as error:
@@ -67,44 +67,48 @@ def checked_priority(value: object) -> int:
     """Return the priority, or raise ValueError."""
     if isinstance(value, bool) or not isinstance(value, int) or not TASK_MIN_PRIORITY <= value <= TASK_MAX_PRIORITY:
         raise ValueError(
-            f"priority is a whole number from {TASK_MIN_PRIORITY} to {TASK_MAX_PRIORITY}, not {short_repr(value)}."
+            f"priority must be an integer from {TASK_MIN_PRIORITY} to {TASK_MAX_PRIORITY}, got {short_repr(value)}."
         )
     return value
 
 
 def checked_max_attempts(value: object) -> int | None:
-    """Return the number of runs, or None for the setting's."""
+    """Validate `max_attempts`. None means that the MAX_ATTEMPTS setting applies."""
     if value is None:
         return None
     if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value < 2**31:
-        raise InvalidTask(f"max_attempts is a whole number from 1 (the runs in all), not {short_repr(value)}.")
+        raise InvalidTask(
+            f"max_attempts must be a positive integer (it includes the first attempt), got {short_repr(value)}."
+        )
     return value
 
 
 def checked_timeout(value: object) -> float | None:
-    """Return the seconds a run may take, or None for no limit."""
+    """Validate `timeout` and return it in seconds, or None for no limit."""
     if value is None:
         return None
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 < seconds < 1e9:
-        raise InvalidTask(f"timeout is a number of seconds above 0 or a timedelta, not {short_repr(value)}.")
+        raise InvalidTask(f"timeout must be a positive number of seconds or a timedelta, got {short_repr(value)}.")
     return float(seconds)
 
 
 def checked_backoff(value: object, second: str = "task_result") -> Backoff | None:
-    """Return the function, or None for the default backoff; `second` is what it is given beside the exception."""
+    """Validate a backoff function (None for the default). `second` names its second parameter in error messages."""
     if value is None:
         return None
-    wanted = f"backoff is a function (exception, {second}) -> seconds, timedelta, or None to give up"
+    expected = f"backoff must be a function (exception, {second}) that returns seconds, a timedelta or None"
     if not callable(value) or isinstance(value, Task):
-        raise InvalidTask(f"{wanted}, not {short_repr(value)}; for a constant write `lambda exception, {second}: 10`.")
+        raise InvalidTask(
+            f"{expected}, got {short_repr(value)}. For a fixed delay, write `lambda exception, {second}: 10`."
+        )
     if inspect.iscoroutinefunction(value):
-        raise InvalidTask(f"{wanted}; an async function cannot be asked.")
+        raise InvalidTask(f"{expected}, got an async function.")
     try:
         inspect.signature(value).bind(None, None)
     except TypeError as error:
         raise InvalidTask(
-            f"{wanted}; {short_repr(getattr(value, '__name__', value))} cannot be called so: {error}."
+            f"{expected}, but {short_repr(getattr(value, '__name__', value))} cannot be called with two arguments: {error}."
         ) from None
     except ValueError:  # a built-in without a signature
         pass
@@ -112,75 +116,75 @@ def checked_backoff(value: object, second: str = "task_result") -> Backoff | Non
 
 
 def checked_transactional(value: object, func: Callable[..., Any]) -> bool:
-    """Return whether the task runs inside the transaction that settles it."""
+    """Validate `transactional`, which must be a bool and cannot be True for an async function."""
     if not isinstance(value, bool):
-        raise InvalidTask(f"transactional is True or False, not {short_repr(value)}.")
+        raise InvalidTask(f"transactional must be True or False, got {short_repr(value)}.")
     if value and inspect.iscoroutinefunction(func):
         raise InvalidTask("An async function cannot be transactional: Django's transactions are synchronous.")
     return value
 
 
 def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...]:
-    """Return the names of the arguments to mask."""
+    """Validate `sensitive` and return it as a tuple of the function's argument names."""
     if isinstance(value, str) or not isinstance(value, Iterable):
         raise InvalidTask(
-            f"sensitive is a tuple of names of arguments, as in ({short_repr(str(value))},), not {short_repr(value)}."
+            f"sensitive must be a tuple of argument names, such as ({short_repr(str(value))},), got {short_repr(value)}."
         )
     names = tuple(value)
     parameters = inspect.signature(func).parameters
     takes_any = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
     for name in names:
         if not isinstance(name, str):
-            raise InvalidTask(f"sensitive holds names of arguments, not {short_repr(name)}.")
+            raise InvalidTask(f"sensitive must contain argument names as strings, got {short_repr(name)}.")
         if name not in parameters and not takes_any:
             near = difflib.get_close_matches(name, parameters, n=1)
             raise InvalidTask(
-                f"sensitive names {short_repr(name)}, which {func.__name__}() does not take."
+                f"sensitive lists {short_repr(name)}, which is not a parameter of {func.__name__}()."
                 + (f" Did you mean {near[0]!r}?" if near else "")
             )
     return names
 
 
 def checked_payload_keys(value: object) -> tuple[str, ...]:
-    """Return the keys of a payload that nobody may read, or raise InvalidHandler."""
+    """Validate a handler's `sensitive` option and return it as a tuple of payload keys."""
     if isinstance(value, str) or not isinstance(value, Iterable):
         raise InvalidHandler(
-            f"sensitive is a tuple of keys of the payload, as in ({short_repr(str(value))},), not {short_repr(value)}."
+            f"sensitive must be a tuple of payload keys, such as ({short_repr(str(value))},), got {short_repr(value)}."
         )
     names = tuple(value)
     for name in names:
         if not isinstance(name, str):
-            raise InvalidHandler(f"sensitive holds keys of the payload, not {short_repr(name)}.")
+            raise InvalidHandler(f"sensitive must contain payload keys as strings, got {short_repr(name)}.")
     return names
 
 
 def checked_unique(
     value: object, func: Callable[..., Any] | None = None, *, takes_context: bool = False
 ) -> Unique | None:
-    """Return what `unique` declares, or raise InvalidTask saying what to write; `func` is the task's, once it is known."""
+    """Validate `unique`. If the task's function is given, also require a key when the function takes arguments."""
     if value is None:
         return None
     if not isinstance(value, Unique):
         raise InvalidTask(
-            f'unique is a Unique, as in unique=Unique(key=lambda id: f"order-{{id}}"), not {short_repr(value)}.'
+            f'unique must be a Unique, such as Unique(key=lambda id: f"order-{{id}}"), got {short_repr(value)}.'
         )
     if problem := uniqueness.problem_of(value):
         raise InvalidTask(f"ensures_uniqueness: {problem}.")
     if value.key is None and func is not None and (arguments := _arguments(func, takes_context=takes_context)):
         raise InvalidTask(
             f"ensures_uniqueness on {func.__name__}() has no key, but the task takes arguments: jobs with different "
-            f"arguments would lock each other out. Say what makes two jobs the same, as in "
+            f"arguments would lock each other out. Pass a key that identifies duplicates, such as "
             f'key=lambda {", ".join(arguments)}: f"{func.__name__}-{{{arguments[0].lstrip("*")}}}".'
         )
     return value
 
 
 def checked_limit(value: object) -> Limit | None:
-    """Return what `limit` declares, or raise InvalidTask saying what is wrong with it."""
+    """Validate `limit`, which must be a `Limit` or None."""
     if value is None:
         return None
     if not isinstance(value, Limit):
-        raise InvalidTask(f"limit is Limit(to=...), as in limit=Limit(to=4), not {short_repr(value)}.")
+        raise InvalidTask(f"limit must be a Limit, such as Limit(to=4), got {short_repr(value)}.")
     if problem := concurrency.problem_of(value):
         raise InvalidTask(f"limits_concurrency: {problem}.")
     return value

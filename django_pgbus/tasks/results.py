@@ -1,9 +1,9 @@
 """
-Where a task is, as Django's `TaskResult`.
+Build Django's `TaskResult` for a job.
 
-READY is in the line, delayed, parked, or waiting for its next attempt; FAILED is a dead letter or discarded.
-`worker_ids` has one entry for each attempt, empty where history no longer knows the worker. A task that cannot be
-imported here gives a stand-in (`missing.py`), arguments that cannot be read give none: a result can always be shown.
+READY covers jobs that are queued, delayed, parked or waiting for a retry. FAILED covers dead letters and discarded jobs.
+`worker_ids` has one entry per attempt, which is empty if that attempt is no longer stored. A result can always be built:
+a task that cannot be imported gets a placeholder (`missing.py`), and unreadable arguments are shown as empty.
 """
 
 from __future__ import annotations
@@ -35,27 +35,27 @@ STATUS: Final = {
     "dead": TaskResultStatus.FAILED,
 }
 
-_LARGEST_ID: Final = 2**63 - 1
+_MAX_ID: Final = 2**63 - 1
 
 
 def parsed_id(result_id: object) -> int | None:
-    """Return the number of a result's id, or None for what no id of ours looks like."""
+    """Return a job or batch id as an integer, or None if the value is not a valid id."""
     if isinstance(result_id, bool) or not isinstance(result_id, (str, int)):
         return None
-    text = str(result_id) if isinstance(result_id, str) or abs(result_id) <= _LARGEST_ID else ""
+    text = str(result_id) if isinstance(result_id, str) or abs(result_id) <= _MAX_ID else ""
     if not (text.isascii() and text.isdigit() and len(text) <= 19 and text[0] != "0"):
         return None
     number = int(text)
-    return number if number <= _LARGEST_ID else None
+    return number if number <= _MAX_ID else None
 
 
 def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -> AnyTaskResult:
-    """Return the result of a task that was just enqueued."""
+    """Return the result of a job that was just enqueued."""
     return MaskedTaskResult(
         task=task,
         id=str(enqueued.id),
         status=TaskResultStatus.READY,
-        enqueued_at=moment(enqueued.enqueued_at),
+        enqueued_at=_project_time(enqueued.enqueued_at),
         started_at=None,
         last_attempted_at=None,
         finished_at=None,
@@ -68,38 +68,38 @@ def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -
 
 
 def dropped(task: AnyTask, arguments: Payload, backend: str, error: Exception) -> AnyTaskResult:
-    """Return the result of a task that its own policy dropped at enqueue; nothing is stored under its id."""
+    """Return a FAILED result for a job that `on_conflict` dropped at enqueue. Its id is random and cannot be looked up."""
     now = timezone.now()
     return MaskedTaskResult(
         task=task,
         id=str(uuid.uuid4()),
         status=TaskResultStatus.FAILED,
-        enqueued_at=moment(now),
+        enqueued_at=_project_time(now),
         started_at=None,
         last_attempted_at=None,
-        finished_at=moment(now),
+        finished_at=_project_time(now),
         args=arguments.args,
         kwargs=arguments.kwargs,
         backend=backend,
-        errors=[_refusal(error)],
+        errors=[_task_error(error)],
         worker_ids=[],
     )
 
 
 def drop(result: AnyTaskResult, error: Exception) -> None:
-    """Turn a result of `fresh` into one of `dropped`: its task was not stored after all."""
-    result.errors.append(_refusal(error))
+    """Mark a result from `fresh` as FAILED, because its job was not stored after all."""
+    result.errors.append(_task_error(error))
     object.__setattr__(result, "status", TaskResultStatus.FAILED)
-    object.__setattr__(result, "finished_at", moment(timezone.now()))
+    object.__setattr__(result, "finished_at", _project_time(timezone.now()))
 
 
-def _refusal(error: Exception) -> TaskError:
+def _task_error(error: Exception) -> TaskError:
     kind = type(error)
     return TaskError(exception_class_path=f"{kind.__module__}.{kind.__qualname__}", traceback=str(error))
 
 
 def stored(found: Any, alias: str) -> AnyTaskResult:
-    """Return the result of a row of `lifecycle.find`, asked for through the backend `alias`."""
+    """Return the result for a row from `lifecycle.find`. `alias` names the backend that looked it up."""
     try:
         args, kwargs = decode(found.payload)
     except InvalidPayload:
@@ -109,10 +109,10 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
         task=stored_task(found, alias),
         id=str(found.id),
         status=_status(found),
-        enqueued_at=moment(found.enqueued_at),
-        started_at=moment(past.first_started_at or found.started_at),
-        last_attempted_at=moment(found.started_at or past.last_started_at),
-        finished_at=moment(found.finished_at),
+        enqueued_at=_project_time(found.enqueued_at),
+        started_at=_project_time(past.first_started_at or found.started_at),
+        last_attempted_at=_project_time(found.started_at or past.last_started_at),
+        finished_at=_project_time(found.finished_at),
         args=args,
         kwargs=kwargs,
         backend=found.backend,
@@ -125,7 +125,11 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
 
 
 def stored_task(found: Any, alias: str) -> AnyTask:
-    """Return the task as it was enqueued, or a stand-in; through `alias` where its own backend is not configured."""
+    """
+    Return the task with the job's stored queue, priority and backend, or a placeholder if it cannot be imported.
+
+    If the stored backend is not configured here, `alias` is used instead.
+    """
     as_stored = {
         "priority": found.priority,
         "queue_name": found.queue,
@@ -133,12 +137,12 @@ def stored_task(found: Any, alias: str) -> AnyTask:
     }
     try:
         return changed(find_task(found.task), **as_stored)
-    except (Exception, SystemExit):  # importing it runs code of the project
+    except (Exception, SystemExit):  # Importing runs the project's code, which may raise anything.
         return missing_task(found.task, **as_stored)
 
 
 def _status(found: Any) -> TaskResultStatus:
-    """Return the status of a row. A state that a newer release wrote counts as failed if the job has ended."""
+    """Return the status of a row. An unknown state, from a newer release, counts as FAILED if the job has ended."""
     unknown = TaskResultStatus.READY if found.finished_at is None else TaskResultStatus.FAILED
     return STATUS.get(found.state, unknown)
 
@@ -146,15 +150,15 @@ def _status(found: Any) -> TaskResultStatus:
 def _workers(found: Any, past: History) -> list[str]:
     if not found.attempts:
         return []
-    # The attempt that runs or succeeded is not among the failures; one that was discarded may be.
+    # The error history omits a running or successful attempt, but may include a discarded one.
     recorded = past.entries and past.entries[-1].get("attempt") == found.attempts
     if found.worker and (found.state in {"running", "succeeded"} or not recorded):
         return [*past.workers(found.attempts - 1), str(found.worker)]
     return past.workers(found.attempts)
 
 
-def moment(at: datetime | None) -> datetime | None:
-    """Return a time as the project keeps times: naive in its time zone where USE_TZ is off."""
+def _project_time(at: datetime | None) -> datetime | None:
+    """Return a timestamp in the project's convention: naive and in the current time zone if USE_TZ is False."""
     if at is None or settings.USE_TZ or timezone.is_naive(at):
         return at
     return timezone.make_naive(at)

@@ -1,9 +1,9 @@
 """
-Jobs wherever they are, read only, for people and machines: one list over every state, and all of one job.
+Read-only queries that list, search and count jobs in every state, for the admin and the MCP tools.
 
-Each function asks a fixed number of times and looks at a bounded number of rows. A page begins below the last id of the
-one before, so what comes and goes meanwhile moves nothing. Places are `line`, `delayed`, `parked`, `dead` and `done`; a
-caller names those that whoever asks may see.
+Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
+shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
+`parked`, `dead` or `done`. Callers pass the places that the user has permission to see.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ DELAYED: Final = "delayed"
 PARKED: Final = "parked"
 DEAD: Final = "dead"
 DONE: Final = "done"
-OPEN: Final = (LINE, DELAYED, PARKED, DEAD)  # what is not done with
+OPEN: Final = (LINE, DELAYED, PARKED, DEAD)  # every place except the archive
 PLACES: Final = (*OPEN, DONE)
 STATES: Final = {
     "ready": LINE,
@@ -38,16 +38,17 @@ STATES: Final = {
 }
 NEWEST_OF_ALL: Final = 2**63 - 1
 MOST_JOBS: Final = 50
-REACH: Final = 10_000  # of each place, to find what no index knows
+REACH: Final = 10_000  # rows scanned per table for filters that have no index
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
     """
-    One job of a list, with what it takes to say how it stands.
+    One row of a job list, with the fields needed to describe the job's status.
 
-    `since` it stands so (None for a delayed one). `reason` is why it is delayed, why it died, or what was noted when it
-    ended. `exception` and the end of `traceback` are those of its last failed attempt; a finished one has none.
+    since: when the job entered its current state; None for a delayed job.
+    reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
+    exception, traceback: the class path and the end of the traceback of the last failed attempt; None for an archived job.
     """
 
     id: int
@@ -80,7 +81,7 @@ class Job:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Look:
-    """What a look at the newest of each place found: ids, the highest first; and the highest id it did not get to."""
+    """The result of a search: the matching ids in descending order, and the highest id that was not scanned (`unseen`)."""
 
     ids: Sequence[int] = ()
     unseen: int | None = None
@@ -88,7 +89,7 @@ class Look:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Page:
-    """Some jobs, the newest first; `next` is what to ask for as `before` to go on, None at the end."""
+    """A page of jobs, newest first. Pass `next` as `before` to get the next page; it is None on the last page."""
 
     jobs: Sequence[Job]
     next: int | None
@@ -97,10 +98,10 @@ class Page:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobDetails:
     """
-    All of one job, wherever it is: `place` is `line`, `delayed`, `parked`, `done` or `dead`.
+    All stored data of one job. `place` is `line`, `delayed`, `parked`, `done` or `dead`.
 
-    `payload`, `constraints`, `errors` and `result` are JSON as it is stored; the repr holds no arguments. `now` is the
-    database's clock.
+    `payload`, `constraints`, `errors` and `result` are raw JSON. The repr omits the arguments. `now` is the database's
+    current time.
     """
 
     place: str
@@ -137,13 +138,13 @@ class JobDetails:
 
     @property
     def of_event(self) -> bool:
-        """Return whether it is a handler's copy of an event, or a routed entry of a stream."""
+        """Return whether the job handles an event or a stream entry, rather than running a task."""
         return self.event_id is not None or self.topic is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AtKey:
-    """The ids of who has to do with a key: parked for it, holding a slot of it, or the key itself."""
+    """The ids of the jobs that are parked on a key, hold one of its slots or hold its lock, and of batches that hold it."""
 
     parked: tuple[int, ...] = ()
     slots: tuple[int, ...] = ()
@@ -152,13 +153,13 @@ class AtKey:
 
     @property
     def jobs(self) -> set[int]:
-        """Return all that are jobs."""
+        """Return the ids of all the jobs, without the batches."""
         return {*self.parked, *self.slots, *self.locks}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
-    """How many jobs stand in each state, each counted to its own limit."""
+    """The number of jobs in each state. Each count is capped separately."""
 
     ready: Count
     running: Count
@@ -170,13 +171,13 @@ class Counts:
 
 
 def newest(places: Sequence[str], limit: int, below: int = NEWEST_OF_ALL) -> Look:
-    """Find the newest jobs in these places, those below an id."""
-    return _look(_states_of(places), limit=limit, reach=limit, within=below)
+    """Find the newest `limit` jobs in these places whose ids are less than `below`."""
+    return _search(_states_of(places), limit=limit, reach=limit, within=below)
 
 
 def named(text: str, places: Sequence[str], limit: int, reach: int, below: int = NEWEST_OF_ALL) -> Look:
-    """Find jobs whose path or topic holds a text, among the newest `reach` of each place."""
-    return Look() if "\x00" in text else _look(_states_of(places), limit=limit, reach=reach, below=below, text=text)
+    """Find jobs whose task path or topic contains `text`, among the newest `reach` jobs of each place."""
+    return Look() if "\x00" in text else _search(_states_of(places), limit=limit, reach=reach, below=below, text=text)
 
 
 def page(
@@ -188,28 +189,28 @@ def page(
     most: int = MOST_JOBS,
 ) -> Page:
     """
-    Return the newest jobs in these states below the id `before`; `text` is part of a task's path or of a topic.
+    Return the newest jobs in these states with ids below `before`. `text` filters by task path or topic.
 
-    A page may hold fewer than `most`, even none, and there be more: it ends where it has looked far enough.
+    The scan is bounded, so a page can be short or empty even though more jobs match. Only `next=None` marks the end.
     """
     wanted = list(dict.fromkeys(states))
     places = _places_of(wanted)
     filtered = queue or text or set(wanted) != set(_states_of(places))
-    # Whoever runs stands at the front of the line, which a list of the newest would reach last.
+    # Running jobs are usually the oldest in their queue, so a newest-first scan would reach them last.
     running = queue_stats.running_ids() if wanted == ["running"] else None
     if running is not None:
         before = min(before, max(running, default=0) + 1)
     reach = REACH if filtered else most + 1
-    look = _look(wanted, limit=most + 1, reach=reach, within=before, queue=queue, text=text, among=running)
-    ids = [id for id in look.ids if look.unseen is None or id > look.unseen]
-    here = [job for job in jobs(ids[:most], places) if job.state in wanted] if ids else []
+    found = _search(wanted, limit=most + 1, reach=reach, within=before, queue=queue, text=text, among=running)
+    ids = [id for id in found.ids if found.unseen is None or id > found.unseen]
+    listed = [job for job in jobs(ids[:most], places) if job.state in wanted] if ids else []
     if len(ids) > most:
-        return Page(jobs=here, next=ids[most - 1])
-    return Page(jobs=here, next=None if look.unseen is None else look.unseen + 1)
+        return Page(jobs=listed, next=ids[most - 1])
+    return Page(jobs=listed, next=None if found.unseen is None else found.unseen + 1)
 
 
 def at_key(key: str, limit: int) -> AtKey:
-    """Return who has to do with a key, of each kind at most `limit`; the key as it was chosen, or as it is stored."""
+    """Return the jobs and batches that use a key, up to `limit` of each kind. `key` can be the original or stored form."""
     if why_unusable(key):
         return AtKey()
     found: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
@@ -224,18 +225,18 @@ def at_key(key: str, limit: int) -> AtKey:
 
 
 def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[Job]:
-    """Return these jobs where they are now, the highest id first; those in other places are left out."""
+    """Return the jobs with these ids, highest id first. Jobs that are not in one of `places` are omitted."""
     return [Job(**row._asdict()) for row in stats_sql.JOBS.rows(ids=list(ids), places=list(places))]
 
 
 def job(id: int) -> JobDetails | None:
-    """Return everything that is known of one job, None if it is nowhere."""
+    """Return the details of one job, or None if it does not exist."""
     row = stats_sql.JOB.row(id=id)
     return None if row is None else JobDetails(**row._asdict())
 
 
 def counts() -> Counts:
-    """Return how many jobs stand in each state."""
+    """Return the number of jobs in each state."""
     of_queues = queue_stats.totals(queue_stats.queues())
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
     row = stats_sql.COUNTS.row(limit=LIMIT)
@@ -262,7 +263,7 @@ def _places_of(states: Sequence[str]) -> list[str]:
     return sorted({STATES[state] for state in states})
 
 
-def _look(
+def _search(
     states: Sequence[str],
     *,
     limit: int,
@@ -273,7 +274,7 @@ def _look(
     text: str = "",
     among: Sequence[int] | None = None,
 ) -> Look:
-    """Find the newest `limit` below `below` of those that are among the newest `reach` of each place below `within`."""
+    """Scan the newest `reach` rows with ids below `within` in each place. Return up to `limit` matches below `below`."""
     rows = stats_sql.FOUND.rows(
         places=_places_of(states),
         states=list(states),

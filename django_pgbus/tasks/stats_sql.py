@@ -1,15 +1,15 @@
 """
-The statements behind `stats.py`: jobs wherever they are. They only read, and none looks at more than a fixed number of rows.
+The read-only statements behind `stats.py`. Each one reads a bounded number of rows.
 
-All ids come from one sequence, so the newest of all tables are found by their primary keys, and a page goes on below the
-last id of the one before: no page costs more than the first. What belongs to a page is found by ids alone, then read.
+All job ids come from one sequence, so the primary keys order jobs across all tables. A page continues below the last id of
+the previous page, so every page costs the same. One statement finds the ids of a page, and another reads those rows.
 """
 
 from django_pgbus.postgres import Statement
 
-# No index knows a state, a queue or a part of a path: the newest `reach` rows of each table below `within` are looked at,
-# and `unseen` is the highest id that this look did not get to. One statement, one snapshot: a job that moves meanwhile is
-# found once.
+# State, queue and task path are not indexed, so this scans the newest `reach` rows below `within` in each table. `unseen`
+# is the highest id that the scan did not reach. A single statement has one snapshot, so a job that moves between tables
+# meanwhile is found once.
 FOUND = Statement(
     sql="""
     SELECT unseen.id AS unseen, found.id
@@ -172,8 +172,8 @@ FOUND = Statement(
     """
 )
 
-# Who has to do with these keys: who is parked for one, in the order in which they are let in, and who holds one. `due_at` is
-# NULL for all who may be let in; it is named because the index is sorted by it.
+# The jobs that are parked on these keys, in promotion order, and the jobs and batches that hold them. `due_at` is NULL for
+# every job that can be promoted; it is in the ORDER BY only to match the index.
 AT_KEYS = Statement(
     sql="""
     (
@@ -226,7 +226,7 @@ AT_KEYS = Statement(
     """
 )
 
-# One statement, one snapshot: each job is seen in exactly one place. The last error is read of these rows alone.
+# A single statement has one snapshot, so each job appears in exactly one table. Errors are read only for these rows.
 JOBS = Statement(
     sql="""
     SELECT message.id, 'line' AS place,
@@ -281,7 +281,7 @@ JOBS = Statement(
     """
 )
 
-# Everything that is known of one job, wherever it is; what belongs to another place is empty.
+# All stored data of one job, from whichever table holds it. Columns that this table lacks are empty.
 JOB = Statement(
     sql="""
     SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
@@ -327,7 +327,7 @@ JOB = Statement(
     """
 )
 
-# Beside what the queues count: a retry is due within minutes, so it stands among the first of its queue.
+# The numbers of parked and archived jobs, each capped at `limit` + 1. `queues.stats` counts the other states.
 COUNTS = Statement(
     sql="""
     SELECT (

@@ -1,10 +1,10 @@
 """
-`task`: Django's decorator with our options, on every supported Django.
+The `task` decorator: Django's `@task` with the pgbus options, on every supported Django version.
 
     @task(queue_name="imports", max_attempts=8, timeout=timedelta(minutes=5), sensitive=("token",))
     def import_order(order_id, token): ...
 
-Django's own `@task` makes the same kind of task where it passes options on (6.1 and the backport).
+Django's own `@task` accepts these options too on Django 6.1 and with the `django-tasks` backport.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from django_pgbus.tasks.compat import (
 from django_pgbus.tasks.enqueueing import hints
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.policy import (
-    NOTES,
+    OPTIONS_ATTRIBUTE,
     Backoff,
     checked_backoff,
     checked_limit,
@@ -46,21 +46,18 @@ from django_pgbus.uniqueness.policy import Unique
 P = ParamSpec("P")
 R = TypeVar("R")
 
-# Paths of the transactional tasks declared so far, for the system check (semantics 7.1).
+# The paths of all transactional tasks. A system check verifies that they use the same database as the project's models.
 transactional_paths: set[str] = set()
-# The limits declared so far, by the path of their task, for the system check (semantics 4.2).
+# The concurrency limit of each task, by path. A system check looks for shared keys with conflicting options.
 limits: dict[str, Limit] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PgbusTask(AnyTask):
     """
-    A task with a policy.
+    A Django task with options for retries, timeouts, transactions, masking, uniqueness and concurrency.
 
-    `max_attempts` counts runs (None: the setting's); `backoff(exception, task_result)` returns the wait before the next
-    one, or None to give up; `timeout` is in seconds; `transactional` runs it inside the transaction that settles it;
-    `sensitive` names arguments that nobody may read; `unique` and `limit` are what `ensures_uniqueness` and
-    `limits_concurrency` declare. `using()` changes none of these.
+    See `task()` for the options. `using()` cannot change them.
     """
 
     max_attempts: int | None = None
@@ -72,10 +69,10 @@ class PgbusTask(AnyTask):
     limit: Limit | None = None
 
     def __post_init__(self) -> None:
-        # By name: the class that slots=True makes is another one than super() would look for.
+        # super() does not work here, because slots=True replaces the class with a new one.
         Task.__post_init__(self)
-        notes = getattr(self.func, NOTES, {})
-        for option, declared in notes.items():
+        from_decorators = getattr(self.func, OPTIONS_ATTRIBUTE, {})
+        for option, declared in from_decorators.items():
             if getattr(self, option) not in (None, declared):
                 raise InvalidTask(
                     f"{self.func.__name__}() declares {option} twice: in task() and by a decorator below it."
@@ -86,8 +83,10 @@ class PgbusTask(AnyTask):
             "timeout": checked_timeout(self.timeout),
             "transactional": checked_transactional(self.transactional, self.func),
             "sensitive": checked_sensitive(self.sensitive, self.func),
-            "unique": checked_unique(self.unique or notes.get("unique"), self.func, takes_context=self.takes_context),
-            "limit": checked_limit(self.limit or notes.get("limit")),
+            "unique": checked_unique(
+                self.unique or from_decorators.get("unique"), self.func, takes_context=self.takes_context
+            ),
+            "limit": checked_limit(self.limit or from_decorators.get("limit")),
         }.items():
             object.__setattr__(self, name, value)
         if self.transactional:
@@ -98,14 +97,14 @@ class PgbusTask(AnyTask):
             limits[self.module_path] = self.limit
 
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
-        """Raise TypeError, as Django's tasks do, but say what to write instead."""
+        """Raise TypeError, as Django's tasks do, with a message that suggests `enqueue()` and `call()`."""
         name = self.func.__name__
         raise TypeError(
             f"{name} is a task and cannot be called directly. Write {name}.enqueue(...) to run it in a worker, or "
             f"{name}.call(...) to run it in this process."
         )
 
-    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+    if not TYPE_CHECKING:  # With __getattr__ visible, type checkers would accept any attribute.
 
         def __getattr__(self, name: str) -> NoReturn:
             hint = f" {hints.METHODS[name]}" if name in hints.METHODS else ""
@@ -117,7 +116,7 @@ class PgbusTask(AnyTask):
         return True
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Pickle by path, as Django 6.1 does: the function itself is hidden behind the task of its name."""
+        """Pickle the task by path, as Django 6.1 does. Its function cannot be pickled: the task took its name."""
         changes = {name: getattr(self, name) for name in ("priority", "backend", "queue_name", "run_after")}
         return _found_again, (self.module_path, changes)
 
@@ -125,7 +124,7 @@ class PgbusTask(AnyTask):
         return self
 
     def __deepcopy__(self, memo: dict[int, Any]) -> PgbusTask:
-        """Return the task itself, which nobody can change."""
+        """Return the task itself, since it is immutable."""
         return self
 
 
@@ -133,7 +132,7 @@ OPTIONS = ("priority", "queue_name", "backend", "takes_context", *PgbusTask.__an
 
 
 def unchecked(kind: type[AnyTask], **values: Any) -> AnyTask:
-    """Return a task that is not validated: what was stored may no longer be allowed by the settings."""
+    """Create a task without validating it. A stored job may use a queue or backend that the settings no longer allow."""
     task = object.__new__(kind)
     for name, value in values.items():
         object.__setattr__(task, name, value)
@@ -141,7 +140,7 @@ def unchecked(kind: type[AnyTask], **values: Any) -> AnyTask:
 
 
 def changed(task: AnyTask, **changes: Any) -> AnyTask:
-    """Return a copy of a task with other values, not validated."""
+    """Return a copy of `task` with some fields replaced, without validating it."""
     return unchecked(type(task), **{field.name: getattr(task, field.name) for field in fields(task)} | changes)
 
 
@@ -197,16 +196,26 @@ def task(
     **options: Any,
 ) -> Any:
     """
-    Make a function a task.
+    Turn a function into a task that can be enqueued.
 
-    `max_attempts`, `backoff`, `timeout`, `transactional`, `sensitive`, `unique` and `limit` as `PgbusTask` says, the rest
-    as in Django.
-    Under another backend (in tests, say) the options are kept and have no effect.
+    `priority`, `queue_name`, `backend` and `takes_context` work as in Django's `@task`. The other options are:
+
+    - `max_attempts`: how many times a job may run, including the first attempt. Defaults to the `MAX_ATTEMPTS` setting.
+    - `backoff`: a function `(exception, task_result)` that returns the delay before the next attempt, in seconds or as a
+      timedelta, or None to stop retrying.
+    - `timeout`: how long one attempt may run, in seconds or as a timedelta.
+    - `transactional`: if True, the function runs in the same transaction that marks the job as finished.
+    - `sensitive`: the names of arguments to mask in logs, tracebacks and the admin.
+    - `unique`, `limit`: a `Unique` or a `Limit`, as an alternative to `ensures_uniqueness` and `limits_concurrency`.
+
+    With another backend, for example in tests, these options are accepted but have no effect.
     """
     if unknown := [name for name in options if name not in OPTIONS]:
-        raise TypeError(_unknown(unknown[0]))
+        raise TypeError(_unknown_option_message(unknown[0]))
     if isinstance(function, str):
-        raise TypeError(f"task() takes its options by name, as in task(queue_name={short_repr(function)}).")
+        raise TypeError(
+            f"task() takes its options as keyword arguments, as in task(queue_name={short_repr(function)})."
+        )
 
     def declare(func: Callable[..., Any]) -> AnyTask:
         kind = task_backends[backend].task_class
@@ -223,12 +232,12 @@ def task(
     return declare if function is None else declare(function)
 
 
-def _unknown(name: str) -> str:
+def _unknown_option_message(name: str) -> str:
     if name == "run_after":
-        return "run_after belongs to one call, not to the task: write .using(run_after=...).enqueue(...)."
+        return "run_after applies to a single job, not to the task. Write .using(run_after=...).enqueue(...)."
     if name in hints.OPTIONS:
         return f"task() has no option {name!r}. {hints.OPTIONS[name]}"
     near = difflib.get_close_matches(name, OPTIONS, n=1)
     return f"task() has no option {short_repr(name)}. " + (
-        f"Did you mean {near[0]!r}?" if near else f"It has {', '.join(OPTIONS)}."
+        f"Did you mean {near[0]!r}?" if near else f"The options are {', '.join(OPTIONS)}."
     )

@@ -1,13 +1,12 @@
 """
-What stands around the sending and the running of messages: the place where tracing hooks in.
+Hooks that wrap enqueueing, publishing and running, for tracing. `observability/opentelemetry.py` is an example.
 
-A hook makes context managers. `sends` stands around an enqueue or a publish, and what it writes into `sending.headers`
-travels with the message; `runs` stands around each run, in the context in which the task's own code runs, and is given
-these headers again. `observability/opentelemetry.py` is one.
+A `Hook` supplies two context managers. `sends` wraps each enqueue or publish, and the headers that it writes to
+`Sending.headers` are stored with the job. `runs` wraps each run, in the same context as the task's code, and receives
+those headers.
 
-A hook changes nothing about a message or a run: what it raises is announced and left at that, it sees no exception pass by,
-and it is given no arguments. Headers stand in the stored document beside the arguments, where every move of the message
-takes them along; without any, nothing is written.
+A hook cannot affect a job. Its exceptions are logged and ignored, it cannot catch the task's exceptions, and it never sees
+the arguments. Headers are stored in the JSON payload, so they stay with the job through retries and dead-lettering.
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ from typing import Any, Final, Generic, TypeVar
 from django_pgbus import signals
 from django_pgbus.queues.message import Delivery
 
-KEY: Final = "trace"  # of the headers in a stored document
-MOST: Final = 8192  # characters of headers, names and values; W3C Baggage asks for as many
-PART: Final = "tracing of a message"  # what `loop_failed` calls it
+KEY: Final = "trace"  # the payload key that holds the headers
+MOST: Final = 8192  # characters in all header names and values; the size that W3C Baggage requires
+PART: Final = "tracing of a message"  # the `part` argument of `loop_failed` when a hook raises
 
 _START: Final = f',"{KEY}":'
 _decode: Final = json.JSONDecoder().raw_decode
@@ -33,121 +32,121 @@ _decode: Final = json.JSONDecoder().raw_decode
 @dataclass(slots=True, kw_only=True, eq=False)
 class Sending:
     """
-    Messages on their way in; `count` of them share `headers`.
+    An enqueue or publish, as a `sends` hook sees it. All `count` jobs or events get the same `headers`.
 
-    `operation` is send (tasks), publish (events), or create (a task that a batch will enqueue when it ends).
+    `operation` is "send" for tasks, "publish" for events, or "create" for a callback that a batch will enqueue later.
     """
 
     operation: str
-    destination: str  # a queue or a topic; empty where there are several
-    task: str = ""  # its path
+    destination: str  # the queue or topic; empty if there are several
+    task: str = ""  # the task's dotted path
     count: int = 1
     headers: dict[str, str] = field(default_factory=dict)
-    id: str = ""  # of the only one, once it is known
-    exception: str = ""  # the path of what was raised instead
+    id: str = ""  # the id of the job or event, set after a single one was stored
+    exception: str = ""  # the exception's class path, if sending failed
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Running:
     """
-    One run of a function: of a task, of the handler of an event, or of the handler of a stream over `count` entries.
+    One run of a task, an event handler or a stream handler, as a `runs` hook sees it.
 
-    `headers` are those of the message; `outcome`, and for a failed attempt `exception` (a path) and `traceback` (without
-    what is sensitive), are known when it has ended.
+    `headers` are the headers that were stored with the job. `outcome` is set when the run ends. For a failed attempt, so are
+    `exception` (the class path) and `traceback` (with sensitive values masked).
     """
 
-    task: str  # the path of the function
+    task: str  # the function's dotted path
     queue: str = ""
-    topic: str = ""  # of an event, else the name of a stream
-    group: str = ""  # of a stream
-    message: str = ""  # the id that its sender knows
-    id: int = 0  # of the job
+    topic: str = ""  # the event's topic, or the stream's name
+    group: str = ""  # the consumer group, for a stream handler
+    message: str = ""  # the id that the producer got: the event's id, or else the job's
+    id: int = 0  # the job's id
     attempt: int = 1
     delivery: int = 1
     batch: int | None = None
-    waited: float | None = None  # seconds, from standing in line to the start of the run
-    count: int = 1
+    waited: float | None = None  # seconds from becoming ready to the start of the run
+    count: int = 1  # the number of entries, for a stream handler
     headers: Mapping[str, str] = field(default_factory=dict)
-    outcome: str = ""  # succeeded, failed (tried again), dead, snoozed, superseded or handed_back
+    outcome: str = ""  # succeeded, failed (will be retried), dead, snoozed, superseded or handed_back
     exception: str = ""
     traceback: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Hook:
-    """What stands around messages that are sent, and around runs."""
+    """A pair of context manager factories: `sends` wraps each enqueue or publish, and `runs` wraps each run."""
 
     sends: Callable[[Sending], AbstractContextManager[Any]] | None = None
     runs: Callable[[Running], AbstractContextManager[Any]] | None = None
 
 
-# Empty for almost everybody: whoever sends or runs looks here first, and does nothing more.
+# Callers check this first and skip all tracing work when it is empty, as it is in most projects.
 hooks: tuple[Hook, ...] = ()
 
 
 def register(hook: Hook) -> None:
-    """Let a hook stand around everything from now on, inside those that were registered before."""
+    """Add a hook. Its context managers are nested inside those of the hooks that were registered earlier."""
     global hooks
     _announced.clear()
     hooks = (*hooks, hook)
 
 
 def unregister(hook: Hook) -> None:
-    """Forget a hook; what it stands around now, it still leaves."""
+    """Remove a hook. Context managers that it has already entered are still exited."""
     global hooks
     hooks = tuple(other for other in hooks if other is not hook)
 
 
-# --- around -------------------------------------------------------------------------------------------
+# --- calling the hooks ----------------------------------------------------------------------------
 
 About = TypeVar("About", bound=Sending | Running)
 
 
 class Around(Generic[About]):
-    """What all hooks put around one step: entered in their order, left in the opposite one, none harmed by another."""
+    """Enters the context managers of all hooks in order and exits them in reverse. A failing hook is skipped."""
 
-    __slots__ = ("_about", "_left", "_makers")
+    __slots__ = ("_about", "_entered", "_factories")
 
-    def __init__(self, about: About, makers: list[Callable[[About], AbstractContextManager[Any]]]) -> None:
+    def __init__(self, about: About, factories: list[Callable[[About], AbstractContextManager[Any]]]) -> None:
         self._about = about
-        self._makers = makers
-        self._left: list[AbstractContextManager[Any]] = []
+        self._factories = factories
+        self._entered: list[AbstractContextManager[Any]] = []
 
     def __enter__(self) -> About:
-        for make in self._makers:
+        for factory in self._factories:
             try:
-                manager = make(self._about)
+                manager = factory(self._about)
                 manager.__enter__()
             except (Exception, SystemExit) as error:
-                _announce(error)
+                _report_hook_error(error)
             else:
-                self._left.append(manager)
+                self._entered.append(manager)
         return self._about
 
     def __exit__(self, kind: type[BaseException] | None, *raised: Any) -> None:
         if kind is not None and not self._about.exception:
             self._about.exception = f"{kind.__module__}.{kind.__qualname__}"
-        while self._left:
+        while self._entered:
             try:
-                # Never what was raised: a context manager could swallow it.
-                self._left.pop().__exit__(None, None, None)
+                # Do not pass the exception: a hook must not be able to suppress or read it.
+                self._entered.pop().__exit__(None, None, None)
             except (Exception, SystemExit) as error:
-                _announce(error)
+                _report_hook_error(error)
 
 
 def sending(about: Sending) -> Around[Sending]:
-    """Return what stands around an enqueue or a publish."""
+    """Return a context manager that applies the `sends` hooks to an enqueue or publish."""
     return Around(about, [hook.sends for hook in hooks if hook.sends is not None])
 
 
 def running(about: Running) -> Around[Running]:
-    """Return what stands around a run."""
+    """Return a context manager that applies the `runs` hooks to a run."""
     return Around(about, [hook.runs for hook in hooks if hook.runs is not None])
 
 
 def running_delivery(delivery: Delivery) -> Around[Running]:
-    """Return what stands around the run of a delivery."""
-    topic, _, group = (delivery.topic or "").partition("/")  # STREAM/GROUP for an entry that was routed
+    """Return a context manager that applies the `runs` hooks to the run of a claimed job."""
+    topic, _, group = (delivery.topic or "").partition("/")  # STREAM/GROUP for a stream entry that runs as a job
     about = Running(
         task=delivery.task,
         queue=delivery.queue,
@@ -167,49 +166,49 @@ def running_delivery(delivery: Delivery) -> Around[Running]:
 _announced: set[type[BaseException]] = set()
 
 
-def _announce(error: BaseException) -> None:
-    """Announce what a hook raised, once for each kind of exception: it would be the same for every message."""
+def _report_hook_error(error: BaseException) -> None:
+    """Report a hook's exception once per exception class, since a broken hook would fail for every job."""
     if type(error) not in _announced:
         _announced.add(type(error))
         signals.loop_failed.send_robust(sender=None, part=PART, exception=error)
 
 
-# --- headers in a stored document ---------------------------------------------------------------------
+# --- headers in the JSON payload ------------------------------------------------------------------
 
 
 def kept(headers: Mapping[str, str]) -> dict[str, str]:
-    """Return the headers that can travel: plain text as in HTTP, as much of it as there is room for."""
+    """Return the headers that can be stored: those in printable ASCII that fit within the size limit."""
     found: dict[str, str] = {}
-    room = MOST
+    remaining = MOST
     for name, value in headers.items():
-        if _is_plain(name) and _is_plain(value) and len(name) + len(value) <= room:
+        if _is_printable_ascii(name) and _is_printable_ascii(value) and len(name) + len(value) <= remaining:
             found[name] = value
-            room -= len(name) + len(value)
+            remaining -= len(name) + len(value)
     return found
 
 
 def carried(document: str, headers: Mapping[str, str]) -> str:
-    """Return a stored document, a JSON object with other members, with these headers as its last one."""
+    """Return `document`, a non-empty JSON object, with the headers appended as its last key."""
     if not headers or not (taken := kept(headers)):
         return document
-    # As compact as the rest: orjson reads what it would write itself, and anything else has to be read again.
+    # Use compact separators: a payload that orjson would write differently has to be parsed twice.
     return f"{document[:-1]}{_START}{json.dumps(taken, separators=(',', ':'))}}}"
 
 
 def headers_in(document: str) -> dict[str, str]:
-    """Return the headers that a stored document carries; none if there are none that can be read."""
-    at = document.rfind(_START)  # inside a text its quotes would be escaped
+    """Return the headers stored in a JSON payload, or an empty dict if they are missing or unreadable."""
+    at = document.rfind(_START)  # This cannot match inside a string, where the quotes would be escaped.
     if at < 0:
         return {}
     try:
         found, end = _decode(document, at + len(_START))
     except (ValueError, RecursionError):
         return {}
-    # The last member of the outermost object: one of this name may stand among the arguments, too.
+    # Accept only the last key of the outermost object. An argument may have a key of the same name.
     if document[end:] != "}" or not isinstance(found, dict):
         return {}
     return {name: value for name, value in found.items() if isinstance(value, str)}
 
 
-def _is_plain(text: object) -> bool:
+def _is_printable_ascii(text: object) -> bool:
     return isinstance(text, str) and text.isascii() and text.isprintable()

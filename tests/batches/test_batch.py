@@ -173,9 +173,9 @@ def test_a_batch_object_can_be_tried_again_after_it_failed():
 def test_a_block_inside_a_block_is_an_error():
     with Batch() as outer:
         noop.enqueue()
-        with pytest.raises(BatchError, match="open already"), Batch():
+        with pytest.raises(BatchError, match="already open"), Batch():
             pass
-        with pytest.raises(BatchError, match="open already"), outer:
+        with pytest.raises(BatchError, match="already open"), outer:
             pass
         noop.enqueue()
     assert (outer.progress().total, Row.objects.count()) == (2, 1)
@@ -183,7 +183,7 @@ def test_a_block_inside_a_block_is_an_error():
 
 def test_nothing_is_added_after_the_end():
     batch = opened()
-    with pytest.raises(BatchError, match=rf"opened again, also as Batch.get\({batch.id}\)"):
+    with pytest.raises(BatchError, match=rf"reopened, also with Batch.get\({batch.id}\)"):
         batch.add(noop)
     with pytest.raises(BatchError, match="`async with batch:`.$"):
         Batch().add(noop)
@@ -199,7 +199,7 @@ def test_it_can_be_opened_again_until_it_is_finished():
     assert (batch.progress().total, called()) == (4, {})
     finish_all(batch)
     assert called() == {"finish": 1, "success": 1}
-    with pytest.raises(BatchFinished, match="has ended"), batch:
+    with pytest.raises(BatchFinished, match="has finished"), batch:
         pass
     assert (batch.id, noop.enqueue().id is not None) == (again.id, True)
 
@@ -260,7 +260,7 @@ def lose_the_connection():
 @pytest.mark.parametrize("spoil", [fail_in_sql, fail_in_the_orm, lose_the_connection])
 def test_a_block_that_swallowed_an_error_of_the_database_says_that_nothing_is_stored(spoil):
     batch = Batch()
-    with pytest.raises(BatchError, match="Nothing of the batch is stored"), batch:
+    with pytest.raises(BatchError, match="The batch was rolled back"), batch:
         noop.enqueue()
         spoil()
     connection.close()
@@ -292,7 +292,7 @@ def test_a_second_try_after_a_lost_reply_to_the_commit_finds_the_first():
     with mock.patch.object(DatabaseWrapper, "_commit", lose_the_reply), pytest.raises(LostError), batch:
         noop.enqueue()
     for _ in range(2):
-        with pytest.raises(BatchError, match=r"was stored.*Batch.get\("), batch:
+        with pytest.raises(BatchError, match=r"was already stored.*Batch.get\("), batch:
             noop.enqueue()
     (row,) = Row.objects.all()
     assert Batch.get(row.id).progress().total == 1 == Message.objects.count()
@@ -303,7 +303,7 @@ def test_a_second_try_after_a_lost_reply_to_the_commit_around_it_finds_the_first
     with mock.patch.object(DatabaseWrapper, "_commit", lose_the_reply), pytest.raises(LostError):
         with transaction.atomic(), batch:
             noop.enqueue()
-    with pytest.raises(BatchError, match="was stored"), transaction.atomic(), batch:
+    with pytest.raises(BatchError, match="was already stored"), transaction.atomic(), batch:
         noop.enqueue()
     assert Message.objects.count() == 1
 
@@ -343,7 +343,7 @@ def test_a_second_try_after_the_end_of_an_asynchronous_block_was_cancelled_finds
         async_to_sync(run_and_cancel)()
         assert stored.wait(20)
         until(lambda: not batch.is_open)
-    with pytest.raises(BatchError, match="was stored"):
+    with pytest.raises(BatchError, match="was already stored"):
         async_to_sync(run)()
     assert Message.objects.count() == 1
 
@@ -391,7 +391,7 @@ def test_of_two_threads_with_one_object_the_second_is_refused():
     batch = Batch(**CALLBACKS)
     with sessions(2) as (ann, bob):
         ann.do(batch.__enter__)
-        with pytest.raises(BatchError, match="open already"):
+        with pytest.raises(BatchError, match="already open"):
             bob.do(batch.__enter__)
         ann.do(batch.__exit__, None, None, None)
         assert bob.do(lambda: connection.in_atomic_block) is False
@@ -417,10 +417,10 @@ def test_a_member_that_would_wait_for_its_own_batch_is_refused(again):
     with Batch(key="a") as batch:
         noop.enqueue()
         if not again:
-            with pytest.raises(BatchError, match="it would never run"):
+            with pytest.raises(BatchError, match="the job would never run"):
                 alone.enqueue("a")
     if again:
-        with Batch.get(batch.id) as batch, pytest.raises(BatchError, match="it would never run"):
+        with Batch.get(batch.id) as batch, pytest.raises(BatchError, match="the job would never run"):
             enqueue_many(alone, [(("a",), {})])
     assert batch.progress().total == 1
 
@@ -434,7 +434,7 @@ def test_a_member_that_could_not_be_enqueued_for_its_own_batch_is_refused(member
 
 @pytest.mark.parametrize("member", [len, "tests.jobs.noop", None])
 def test_what_is_no_task_is_no_member(member):
-    with Batch() as batch, pytest.raises(TypeError, match="A member of a batch is a task"):
+    with Batch() as batch, pytest.raises(TypeError, match="expects a task"):
         batch.add(member)
 
 
@@ -737,7 +737,7 @@ def test_a_long_key_is_kept_as_its_hash():
         ({"on_finish": tasks.takes_nothing}, InvalidTask, r"def takes_nothing\(batch\)"),
         ({"on_finish": tasks.takes_two}, InvalidTask, "missing a required argument"),
         ({"on_finish": tasks.takes_only_the_context}, InvalidTask, r"takes_only_the_context\(context, batch\)"),
-        ({"on_conflict": "discard"}, ValueError, "needs a key"),
+        ({"on_conflict": "discard"}, ValueError, "only to a batch with a key"),
     ],
 )
 def test_what_cannot_be_used_is_refused_before_any_sql(options, error, match, django_assert_num_queries):
@@ -783,6 +783,6 @@ def test_a_second_try_in_the_same_decorated_function_finds_that_the_first_was_st
 
     with pytest.raises(ZeroDivisionError):
         pay()
-    with pytest.raises(BatchError, match="first try was stored"):
+    with pytest.raises(BatchError, match="already stored by an earlier attempt"):
         pay()
     assert Message.objects.count() == 1

@@ -220,7 +220,7 @@ def test_a_caller_that_must_decide_at_once_is_named_too() -> None:
     enqueue(one_or_error, "a")
     with sessions() as other:
         other.open()
-        with pytest.raises(Exception, match="allowed for the key"):
+        with pytest.raises(Exception, match="is at its limit of"):
             other.do(enqueue, one_or_error, "a")
         other.do(enqueue, one_or_error, "b")
         assert one("a").backend is None, "a refusal alone holds nothing"

@@ -41,7 +41,7 @@ def opened(members: int = 2) -> tuple[Batch, list]:
 
 def nobody_looks_again_after_the_lock(monkeypatch):
     """if who held the lock does not look again"""
-    monkeypatch.setattr(finish, "ROUNDS", 1)
+    monkeypatch.setattr(finish, "MAX_ROUNDS", 1)
 
 
 # --- the last two -------------------------------------------------------------------------------------

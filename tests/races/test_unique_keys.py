@@ -145,7 +145,7 @@ def test_holders_that_come_and_go_three_times_refuse_without_a_name(monkeypatch)
         return {}
 
     monkeypatch.setattr(unique_keys, "holders", gone_again)
-    with pytest.raises(JobNotUnique, match="came and went") as caught:
+    with pytest.raises(JobNotUnique, match="short-lived jobs") as caught:
         unique.enqueue("a")
     assert (caught.value.holder, len(asked)) == ("", 3)
 

@@ -232,28 +232,28 @@ def test_an_async_handler_is_not_transactional():
 
 @pytest.mark.parametrize("value", ["yes", 1, None])
 def test_transactional_is_checked(value):
-    refused("transactional is True or False", transactional=value)
+    refused("transactional must be True or False", transactional=value)
 
 
 @pytest.mark.parametrize("value", [0, -1, 1.5, "3", True])
 def test_max_attempts_is_checked(value):
-    refused("max_attempts is a whole number from 1", max_attempts=value)
+    refused("max_attempts must be a positive integer", max_attempts=value)
 
 
 @pytest.mark.parametrize("value", [0, -1, "3", True, timedelta(0)])
 def test_timeout_is_checked(value):
-    refused("timeout is a number of seconds above 0 or a timedelta", timeout=value)
+    refused("timeout must be a positive number of seconds or a timedelta", timeout=value)
 
 
 @pytest.mark.parametrize("value", [10, "10", akey, lambda: 10, lambda exception: 10])
 def test_backoff_is_checked_and_named_as_it_is_called(value):
-    refused(r"backoff is a function \(exception, entry\)", backoff=value)
+    refused(r"backoff must be a function \(exception, entry\)", backoff=value)
 
 
 @pytest.mark.parametrize("value", ["card", 7, None])
 def test_sensitive_is_a_tuple(value):
-    refused("sensitive is a tuple of keys of the payload", sensitive=value)
+    refused("sensitive must be a tuple of payload keys", sensitive=value)
 
 
 def test_sensitive_holds_names():
-    refused("sensitive holds keys of the payload, not 7", sensitive=("card", 7))
+    refused("sensitive must contain payload keys as strings, got 7", sensitive=("card", 7))

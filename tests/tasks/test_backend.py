@@ -186,10 +186,10 @@ def test_what_is_due_already_is_ready(run_after):
     ("run_after", "message"),
     [
         (datetime(2030, 1, 1), "run_after must be an aware datetime."),
-        (date(2030, 1, 1), "run_after must be a datetime or a timedelta, not a date."),
-        (60, "run_after must be a datetime or a timedelta, not a int."),
-        (timedelta.max, "outside the years 1 to 9999"),
-        (datetime(9999, 12, 31, 23, 59, tzinfo=timezone.get_fixed_timezone(-60)), "outside the years 1 to 9999"),
+        (date(2030, 1, 1), "run_after must be a datetime or a timedelta, got date."),
+        (60, "run_after must be a datetime or a timedelta, got int."),
+        (timedelta.max, "within the years 1 to 9999"),
+        (datetime(9999, 12, 31, 23, 59, tzinfo=timezone.get_fixed_timezone(-60)), "within the years 1 to 9999"),
     ],
 )
 def test_moments_that_cannot_be_kept_are_refused(make, run_after, message, no_sql):
@@ -275,15 +275,15 @@ def test_priorities_as_django_takes_them(priority, stored):
 
 @pytest.mark.parametrize(
     ("name", "there"),
-    [("another_name", "there is a function"), ("replaced_first", "there is another task")],
+    [("another_name", "a function"), ("replaced_first", "another task")],
 )
 def test_a_task_that_a_worker_would_not_find_is_refused(name, there, no_sql, announced):
     lost = getattr(examples, name)
     for enqueue in (lost.enqueue, lambda: enqueue_many(lost, [((), {})])):
         with pytest.raises(InvalidTask) as caught:
             enqueue()
-        assert f"Workers look for this task at {lost.module_path}, where {there}" in str(caught.value)
-        assert f"bind the task to its function's own name, {lost.func.__name__!r}" in str(caught.value)
+        assert f"Workers import this task from {lost.module_path}, but would find {there}" in str(caught.value)
+        assert f"Assign the task to the name of its function, {lost.func.__name__!r}" in str(caught.value)
     assert not announced
 
 
@@ -301,7 +301,7 @@ def test_a_task_whose_module_is_gone_is_refused(no_sql):
     def here(): ...
 
     here.__module__, here.__qualname__ = "nowhere.at.all", "here"
-    with pytest.raises(InvalidTask, match=r"nowhere.at.all.here, where there is nothing"):
+    with pytest.raises(InvalidTask, match=r"nowhere.at.all.here, but would find nothing"):
         stock(func=here).enqueue()
 
 
@@ -340,10 +340,10 @@ def test_many_may_be_later():
     [
         (([{1}], {}), InvalidPayloadType, "rows[1]: args[0] is a set"),
         (([], {"a": "\x00"}), InvalidPayload, "rows[1]: kwargs['a'] contains a NUL"),
-        (([],), InvalidPayload, "rows[1] is not a pair (args, kwargs)"),
-        (("ab", {}), InvalidPayload, "rows[1] is not a pair (args, kwargs)"),
-        (42, InvalidPayload, "rows[1] is not a pair (args, kwargs)"),
-        ({"order_id": 1}, InvalidPayload, "rows[1] is not a pair (args, kwargs)"),
+        (([],), InvalidPayload, "rows[1] must be a pair (args, kwargs)"),
+        (("ab", {}), InvalidPayload, "rows[1] must be a pair (args, kwargs)"),
+        (42, InvalidPayload, "rows[1] must be a pair (args, kwargs)"),
+        ({"order_id": 1}, InvalidPayload, "rows[1] must be a pair (args, kwargs)"),
     ],
 )
 def test_a_row_that_cannot_be_stored_is_named_and_nothing_is(row, error, message, no_sql, announced):

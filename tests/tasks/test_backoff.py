@@ -62,7 +62,7 @@ def test_a_task_s_own_function_is_taken_at_its_word(answer, seconds, broken):
 def test_nonsense_falls_back_to_the_default_and_is_announced(answer, broken):
     assert 17 <= delay(lambda exception, task_result: answer, ERROR, RESULT, 3, path="shop.pay") <= 23
     assert [said["task"] for said in broken] == ["shop.pay"]
-    assert "backoff returned" in str(broken[0]["exception"])
+    assert "backoff must return" in str(broken[0]["exception"])
 
 
 @pytest.mark.parametrize("kind", [KeyError, SystemExit, KeyboardInterrupt])

@@ -211,14 +211,14 @@ def test_a_decorated_function_can_still_be_called():
         (lambda: limits_concurrency(to=1, duration="15m"), "duration is a number of seconds or a timedelta"),
         (lambda: limits_concurrency(to=1, duration=float("nan")), "duration is above 0 seconds"),
         (lambda: unique_by_first(above), "ensures_uniqueness is declared twice for above()"),
-        (lambda: two_by_first(above), "limits_concurrency is declared twice for above(); a task has at most one"),
+        (lambda: two_by_first(above), "limits_concurrency is declared twice for above(). Remove one of them"),
         (lambda: two_by_first(below), "limits_concurrency is declared twice"),
         (lambda: two_by_first(task(two_by_first(noted_twice))), "declared twice"),
         (lambda: two_by_first(two_by_first(lambda first: None)), "declared twice"),
         (lambda: two_by_first(as_options), "declared twice"),
-        (lambda: two_by_first("function"), "limits_concurrency decorates a task or its function, not 'function'"),
-        (lambda: task(unique={"key": by_first})(nothing), "unique is a Unique"),
-        (lambda: task(limit=4)(nothing), "limit is Limit(to=...), as in limit=Limit(to=4), not 4"),
+        (lambda: two_by_first("function"), "limits_concurrency must decorate a task or a function, got 'function'"),
+        (lambda: task(unique={"key": by_first})(nothing), "unique must be a Unique"),
+        (lambda: task(limit=4)(nothing), "limit must be a Limit, such as Limit(to=4), got 4"),
     ],
 )
 def test_a_wrong_declaration_is_refused_with_a_sentence(declare, says):

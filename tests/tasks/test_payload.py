@@ -164,14 +164,14 @@ def refusal(args=(), kwargs=None) -> InvalidPayload:
         (Order(1), "is an Order", "dataclasses.asdict"),
         (1j, "is a complex", "value.real"),
         (iter([1]), "is a list_iterator", "list(value)"),
-        (object(), "is an object", "texts, numbers, lists and dicts"),
-        (print, "is a builtin_function_or_method", "texts, numbers, lists and dicts"),
+        (object(), "is an object", "strings, numbers, lists and dicts"),
+        (print, "is a builtin_function_or_method", "strings, numbers, lists and dicts"),
     ],
 )
 def test_what_json_has_no_type_for_is_named_with_what_to_write(writer, value, what, instead):
     error = refusal([0], {"order": {"lines": [1, 2, 3, {"name": value}]}})
     assert error.path == "kwargs['order']['lines'][3]['name']"
-    assert str(error).startswith(f"{error.path} {what}, which JSON cannot hold. ")
+    assert str(error).startswith(f"{error.path} {what}, which is not JSON serializable. ")
     assert instead in str(error)
     # Whoever expects what json.dumps and Django's own backends raise, catches it too.
     assert isinstance(error, InvalidPayloadType)

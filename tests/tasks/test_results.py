@@ -220,7 +220,7 @@ def test_the_stand_in_can_neither_be_called_nor_enqueued():
     stand_in = result_of(Message.objects.create(**row(task="nowhere.tasks.gone"))).task
     with pytest.raises(ImportError, match=r"nowhere.tasks.gone cannot be imported"):
         stand_in.call(1)
-    with pytest.raises(InvalidTask, match=r"nowhere.tasks.gone, where there is nothing"):
+    with pytest.raises(InvalidTask, match=r"nowhere.tasks.gone, but would find nothing"):
         stand_in.enqueue(1)
 
 

@@ -68,6 +68,6 @@ def test_a_result_that_cannot_be_stored_is_a_failure_with_its_place():
     assert result.status == TaskResultStatus.FAILED
     assert result.errors[0].exception_class_path == "django_pgbus.exceptions.InvalidPayloadType"
     assert (
-        "result['x'] is a set, which JSON cannot hold. Pass list(value), or sorted(value)."
+        "result['x'] is a set, which is not JSON serializable. Pass list(value), or sorted(value)."
         in result.errors[0].traceback
     )

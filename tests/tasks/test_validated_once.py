@@ -81,7 +81,7 @@ def test_what_a_subclass_asks_it_asks_each_time():
 
 
 def test_what_is_remembered_is_bounded(ours, monkeypatch):
-    monkeypatch.setattr(backend, "MOST_VALID", 2)
+    monkeypatch.setattr(backend, "MAX_CACHED_TASKS", 2)
     for priority in range(5):
         ours.enqueue(nothing.using(priority=priority), [], {})
     assert len(ours._valid) <= 2

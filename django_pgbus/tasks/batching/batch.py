@@ -1,12 +1,12 @@
 """
-`Batch`: many tasks with one end.
+`Batch`: a group of jobs with callbacks that run when all of them have ended.
 
     with Batch("Orders of 30 November", properties={"file": name}, on_success=report) as batch:
         for row in rows:
             import_order.enqueue(row)
 
-The block is a transaction: whatever raises in it leaves nothing, neither batch nor members. Asynchronous code has no
-transactions in Django: there the members are kept until the end of the block, and stored in one.
+The `with` block is a transaction: if it raises, neither the batch nor its jobs are stored. Django has no async
+transactions, so an `async with` block buffers its jobs and stores them in one transaction when it ends.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import groupby
 from types import TracebackType
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar, cast
 
 from asgiref.sync import sync_to_async
 from django.db import transaction
@@ -31,8 +31,8 @@ from django_pgbus.postgres.keys import stored, why_unusable
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.batching import finish, hooks
-from django_pgbus.tasks.batching.context import Block, Kept, check_ids, current, open_block
-from django_pgbus.tasks.batching.finish import EVENTS, Callback, NewBatch
+from django_pgbus.tasks.batching.context import Block, BufferedJob, check_ids, current, open_block
+from django_pgbus.tasks.batching.finish import CALLBACK_NAMES, Callback, NewBatch
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
 from django_pgbus.tasks.enqueueing import refusals
 from django_pgbus.tasks.enqueueing.calls import call_error
@@ -46,13 +46,13 @@ from django_pgbus.uniqueness.policy import ON_CONFLICT
 P = ParamSpec("P")
 R = TypeVar("R")
 
-# The batch that the task that runs here is a member of.
+# The id of the batch that the running job belongs to.
 running: ContextVar[int | None] = ContextVar("pgbus_batch_of_running_task", default=None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Progress:
-    """How far a batch is, as one snapshot saw it: `total = outstanding + succeeded + failed`."""
+    """The job counts of a batch at one point in time: `total = outstanding + succeeded + failed`."""
 
     total: int
     succeeded: int
@@ -61,34 +61,36 @@ class Progress:
 
     @property
     def done(self) -> int:
-        """Return how many members have ended, one way or the other."""
+        """Return the number of jobs that have succeeded or failed."""
         return self.succeeded + self.failed
 
     @property
     def outstanding(self) -> int:
-        """Return how many members have not ended; one that is parked has not."""
+        """Return the number of jobs that have not ended, including parked jobs."""
         return max(0, self.total - self.done)
 
     @property
     def percent(self) -> int:
-        """Return how much is done, rounded down; an empty batch is done."""
+        """Return the percentage of jobs that have ended, rounded down. An empty batch is at 100."""
         return 100 * self.done // self.total if self.total else 100
 
 
 class Batch:
     """
-    Many tasks, one end.
+    A group of jobs with callbacks that run when all of them have ended.
 
-    What is enqueued inside `with Batch(...):` is a member, in bulk and from `on_commit` hooks too.
-    Callbacks are tasks of their own with one argument, a
-    dict of `id`, `description`, `properties`, `total`, `succeeded` and `failed`: `on_finish` is enqueued when the last
-    member has ended, `on_success` if none failed, `on_failure` if any did, each once. Without members it ends at once.
+    Every job enqueued inside `with Batch(...):` becomes a member of the batch, including jobs from `enqueue_many()` and
+    from `on_commit` hooks. A batch without members finishes immediately.
 
-    `key` holds a uniqueness key from here until the batch is finished; where another holds it, `on_conflict` decides:
-    `reject` raises JobNotUnique, `discard` and `log` drop the batch and whatever is enqueued in its block.
+    The callbacks are tasks, and each is enqueued at most once: `on_finish` when the last member has ended, `on_success` if
+    no member failed, and `on_failure` if any failed. A callback receives one dict with the keys `id`, `description`,
+    `properties`, `total`, `succeeded` and `failed`.
 
-    Raises InvalidPayload, InvalidTask, InvalidKey, TypeError or ValueError for what cannot be used, before any SQL. A
-    block inside a block is a BatchError.
+    `key` is a uniqueness key that the batch holds until it finishes. If the key is already held, `on_conflict="reject"`
+    raises JobNotUnique, while `"discard"` and `"log"` drop the batch and every job enqueued in its block.
+
+    Invalid arguments raise InvalidPayload, InvalidTask, InvalidKey, TypeError or ValueError before any SQL. Nesting one
+    batch's block inside another raises BatchError.
     """
 
     def __init__(
@@ -103,18 +105,18 @@ class Batch:
         on_conflict: str = "reject",
     ) -> None:
         if not isinstance(description, str):
-            raise TypeError(f"The description of a batch is a text, not a {type(description).__name__}.")
+            raise TypeError(f"The description of a batch must be a string, got {type(description).__name__}.")
         if key is not None and (problem := why_unusable(key)):
             raise InvalidKey(f"The key of the batch {problem}.")
         if on_conflict not in ON_CONFLICT:
             raise ValueError(
-                f"on_conflict is one of {', '.join(map(repr, ON_CONFLICT))}, not {short_repr(on_conflict)}."
+                f"on_conflict must be one of {', '.join(map(repr, ON_CONFLICT))}, got {short_repr(on_conflict)}."
             )
         if key is None and on_conflict != "reject":
             raise ValueError(
-                f"on_conflict={short_repr(on_conflict)} says what becomes of a second batch of a key: it needs a key."
+                f"on_conflict={short_repr(on_conflict)} applies only to a batch with a key. Pass key=... too."
             )
-        given = zip(EVENTS, (on_finish, on_success, on_failure), strict=True)
+        given = zip(CALLBACK_NAMES, (on_finish, on_success, on_failure), strict=True)
         encode_value(description, "description", "The description takes")
         text = _encoded(properties)
         self.id: int | None = None
@@ -130,8 +132,8 @@ class Batch:
         self._key = None if key is None else stored(key)
         self._on_conflict = on_conflict
         self._committed = False
-        self._opened_in: Any = None  # the outermost block of the transaction in which it was opened
-        self._in_doubt = False  # whether the caller of the block was told how it ended
+        self._opened_in: Any = None  # the outermost `atomic` of the transaction that created the batch
+        self._in_doubt = False  # an async block raised while storing, so the batch may or may not exist
         self._block: Block | None = None
         self._earlier_hooks: dict[str, int] = {}  # by alias: how many on_commit hooks predate the block
         self._lock = threading.Lock()
@@ -139,11 +141,11 @@ class Batch:
     def __repr__(self) -> str:
         return f"<Batch {self.id or 'new'} {short_repr(self.description)}>"
 
-    # --- finding one ----------------------------------------------------------------------------------
+    # --- lookup ---------------------------------------------------------------------------------------
 
     @classmethod
     def get(cls, id: int) -> Batch:
-        """Return the batch of this id, to be asked how far it is or opened again; raises BatchDoesNotExist."""
+        """Return the batch with this id, to read its progress or add jobs to it. Raises BatchDoesNotExist."""
         number = parsed_id(id)
         row = None if number is None else sql.FIND.row(id=number)
         if row is None:
@@ -156,18 +158,18 @@ class Batch:
 
     @classmethod
     async def aget(cls, id: int) -> Batch:
-        """See get()."""
+        """Asynchronous version of `get()`."""
         return await sync_to_async(cls.get, thread_sensitive=True)(id)
 
     # --- the block ------------------------------------------------------------------------------------
 
     @property
     def is_open(self) -> bool:
-        """Return whether its block has begun and not ended."""
+        """Return whether the batch's `with` block is currently running."""
         return self._block is not None
 
     def __enter__(self) -> Batch:
-        block = self._begin(keeps=False)
+        block = self._begin(buffers=False)
         self._earlier_hooks = hooks.hook_counts()
         try:
             block.atomic = transaction.atomic(using=database())
@@ -191,20 +193,20 @@ class Batch:
         block.check_connection()
         self._leave(block, error)
 
-    def _begin(self, *, keeps: bool) -> Block:
-        block = Block(self, key=self._key, keeps=keeps)
+    def _begin(self, *, buffers: bool) -> Block:
+        block = Block(self, key=self._key, buffers=buffers)
         with self._lock:
             if self._block is not None:
-                raise BatchError("This batch is open already.")
+                raise BatchError("This batch is already open.")
             if (outer := open_block()) is not None and not outer.in_hook:
-                raise BatchError("A batch is open already: its block has to end before another one begins.")
+                raise BatchError("Another batch is already open. Batch blocks cannot be nested.")
             block.outer = outer
             self._block = block
         self.refused = None
         return block
 
     def _open(self, block: Block) -> None:
-        if self.id is not None and self._opened_again(self.id, block):
+        if self.id is not None and self._reopen(self.id, block):
             block.id = self.id
             return
         assert self._new is not None
@@ -213,63 +215,63 @@ class Batch:
         if isinstance(opened, int):
             self.id = block.id = opened
             self._committed, self._in_doubt, self._opened_in = False, False, block.outermost
-            transaction.on_commit(self._note_committed, using=database(), robust=True)
+            transaction.on_commit(self._on_commit, using=database(), robust=True)
             return
-        self.refused = block.refused = refusals.not_unique("The batch is not opened", opened)
+        self.refused = block.refused = refusals.not_unique("The batch was not created", opened)
         if self._on_conflict == "reject":
             raise self.refused
         refusals.announce(f"The batch {self.description[:100]!r}", opened, self._on_conflict)
 
-    def _opened_again(self, id: int, block: Block) -> bool:
+    def _reopen(self, id: int, block: Block) -> bool:
         """
-        Return False for one that was never there, since the transaction around its block was rolled back.
+        Reopen the stored batch to add jobs. Return False if it was rolled back and must be created again.
 
-        One whose caller was not told that it is stored, the reply to its COMMIT was lost, say, or the end of an asynchronous
-        block was cancelled, is tried once more by whoever calls this: its members would be there twice.
+        Raise BatchError if an earlier block appeared to fail but did store the batch, because the reply to its COMMIT was
+        lost or an async block was cancelled while storing. The caller is retrying, and would enqueue every job twice.
         """
-        # As a decorator, one `atomic` is the outermost of many transactions.
-        is_the_same = self._opened_in is block.outermost and block.will_call(self._note_committed)
-        if self._new is not None and (self._in_doubt or not (self._committed or is_the_same)):
+        # Identity is not enough: used as a decorator, one `atomic` object serves many transactions.
+        same_transaction = self._opened_in is block.outermost and block.has_commit_hook(self._on_commit)
+        if self._new is not None and (self._in_doubt or not (self._committed or same_transaction)):
             if sql.FIND.row(id=id) is None:
                 return False
             raise BatchError(
-                f"The batch {id} of the first try was stored, though its block did not end well. Batch.get({id}) tells how "
-                "far it is, and opens it again."
+                f"Batch {id} was already stored by an earlier attempt, although its block appeared to fail. "
+                f"Use Batch.get({id}) to check its progress or add jobs."
             )
         if finish.open_again(id):
             return True
         if sql.FIND.row(id=id) is not None:
-            raise BatchFinished(f"The batch {id} has ended: nothing can be added to it.")
+            raise BatchFinished(f"Batch {id} has finished, so no jobs can be added to it.")
         if self._new is None or self._committed:
-            raise BatchDoesNotExist(f"There is no batch {id} any more.")
+            raise BatchDoesNotExist(f"Batch {id} no longer exists.")
         return False
 
-    def _note_committed(self) -> None:
+    def _on_commit(self) -> None:
         self._committed = True
 
     def _leave(self, block: Block, error: BaseException | None) -> None:
         block.end()
         self._block = None
-        remains = error is None and not block.is_broken
-        if block.id is not None and not remains and self._new is not None and not self._committed:
-            self.id = None  # Nothing of it remains.
-        late: BaseException | None = None  # what did not come out of the block, and rolls it back all the same
+        will_commit = error is None and not block.is_broken
+        if block.id is not None and not will_commit and self._new is not None and not self._committed:
+            self.id = None  # The batch is about to be rolled back.
+        late_error: BaseException | None = None  # an error raised here, after the block, which also causes a rollback
         try:
             if error is None and block.has_failed:
                 raise BatchError(
-                    "Nothing of the batch is stored: an error of the database was caught in its block, or its connection "
-                    "was closed. Put `with atomic():` around what may fail."
+                    "The batch was rolled back: a database error was caught inside its block, or its connection was "
+                    "closed. Wrap statements that may fail in `with atomic():`."
                 )
-            if remains:
+            if will_commit:
                 hooks.adopt_hooks(block, self._earlier_hooks, self._callback_queue())
-            if block.id is not None and remains:
-                lifecycle.let_in_after_commit((), (), [block.id])  # One without members has ended.
+            if block.id is not None and will_commit:
+                lifecycle.let_in_after_commit((), (), [block.id])  # Finishes the batch if it has no members.
         except BaseException as raised:
-            late = raised
-        end = late or error
+            late_error = raised
+        end = late_error or error
         block.atomic.__exit__(type(end) if end else None, end, end.__traceback__ if end else None)
-        if late is not None:
-            raise late
+        if late_error is not None:
+            raise late_error
 
     def _callback_queue(self) -> str | None:
         """Return the queue of one of the callbacks, which a worker can be expected to serve."""
@@ -278,7 +280,7 @@ class Batch:
     async def __aenter__(self) -> Batch:
         # Under async_to_sync() the calling thread may be inside a transaction, which defers the block's hooks.
         earlier_hooks = await sync_to_async(hooks.hook_counts, thread_sensitive=True)()
-        current.set(self._begin(keeps=True))
+        current.set(self._begin(buffers=True))
         self._earlier_hooks = earlier_hooks
         return self
 
@@ -287,42 +289,42 @@ class Batch:
     ) -> None:
         block = self._block
         assert block is not None
-        kept = block.end()
+        buffered = block.end()
         self._block = None
         if error is None:
             try:
-                await sync_to_async(self._store, thread_sensitive=True)(kept, self._earlier_hooks)
+                await sync_to_async(self._store, thread_sensitive=True)(buffered, self._earlier_hooks)
             except BaseException:
                 self._in_doubt = True
                 raise
 
-    def _store(self, kept: Sequence[Kept], earlier_hooks: dict[str, int]) -> None:
-        """Store what an asynchronous block has kept, all of it or nothing."""
+    def _store(self, buffered: Sequence[BufferedJob], earlier_hooks: dict[str, int]) -> None:
+        """Store the jobs that an async block buffered, in one transaction."""
         with self:
             self._earlier_hooks = earlier_hooks
             if self.refused is not None:
-                for one in kept:
+                for one in buffered:
                     results.drop(one.result, self.refused)
                 return
-            check_ids(kept)
-            for _, group in groupby(kept, key=lambda one: one.work.due):
-                mine = list(group)
-                entered = lifecycle.enter([replace(one.work, batch=self.id) for one in mine])
-                for one, outcome in zip(mine, entered, strict=True):
+            check_ids(buffered)
+            for _, group in groupby(buffered, key=lambda one: one.work.due):
+                jobs = list(group)
+                entered = lifecycle.enter([replace(one.work, batch=self.id) for one in jobs])
+                for one, outcome in zip(jobs, entered, strict=True):
                     if isinstance(outcome, outcomes.Enqueued):
                         task_enqueued.send(one.sender, task_result=one.result)
                     else:
-                        _refuse(one, outcome)
+                        _reject_or_drop(one, outcome)
 
     # --- members --------------------------------------------------------------------------------------
 
     def add(self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[P, R]:
         """
-        Enqueue one more member, from inside the block; raises BatchError after its end, and what enqueue() raises.
+        Enqueue a job as a member of this batch. Raises BatchError if the batch's block is not open.
 
-        A task of another backend is enqueued there, and is no member.
+        A task that uses another backend is enqueued there and does not become a member.
         """
-        block, before = self._joined_by(task), current.get()
+        block, before = self._block_for_add(task), current.get()
         current.set(block)
         try:
             return task.enqueue(*args, **kwargs)
@@ -330,35 +332,31 @@ class Batch:
             current.set(before)
 
     async def aadd(self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[P, R]:
-        """See add()."""
-        block, before = self._joined_by(task), current.get()
+        """Asynchronous version of `add()`."""
+        block, before = self._block_for_add(task), current.get()
         current.set(block)
         try:
             return await task.aenqueue(*args, **kwargs)
         finally:
             current.set(before)
 
-    def _joined_by(self, task: Any) -> Block:
+    def _block_for_add(self, task: Any) -> Block:
         if not isinstance(task, Task):
-            raise TypeError(
-                f"A member of a batch is a task, as in batch.add(import_order, 42), not {short_repr(task)}."
-            )
+            raise TypeError(f"Batch.add() expects a task, as in batch.add(import_order, 42), got {short_repr(task)}.")
         block = self._block
         if block is None and (here := open_block()) is not None and here.batch is self:
-            block = here  # in one of its on_commit hooks
+            block = here  # called from one of this batch's on_commit hooks
         if block is None:
             again = ""
             if self.id is not None:
-                again = f" Unless it is finished it can be opened again, also as Batch.get({self.id})."
-            raise BatchError(
-                f"The batch is not open: add its members inside its block, `with batch:` or `async with batch:`.{again}"
-            )
+                again = f" An unfinished batch can be reopened, also with Batch.get({self.id})."
+            raise BatchError(f"The batch is not open. Add jobs inside `with batch:` or `async with batch:`.{again}")
         return block
 
-    # --- how far it is --------------------------------------------------------------------------------
+    # --- progress -------------------------------------------------------------------------------------
 
     def progress(self) -> Progress:
-        """Return how far it is, in one cheap read; raises BatchDoesNotExist for one that is not stored."""
+        """Return the batch's job counts, using one cheap query. Raises BatchDoesNotExist if it is not stored."""
         found = counts.standing([self.id]) if self.id is not None else []
         if not found:
             why = f" {self.refused}" if self.refused else ""
@@ -367,24 +365,24 @@ class Batch:
         return Progress(total=one.total, succeeded=one.succeeded, failed=one.failed, finished_at=one.finished_at)
 
     async def aprogress(self) -> Progress:
-        """See progress()."""
+        """Asynchronous version of `progress()`."""
         return await sync_to_async(self.progress, thread_sensitive=True)()
 
 
 def current_batch() -> Batch | None:
-    """Return the batch whose block this is, else the one that the running task is a member of, else None."""
+    """Return the batch whose block is open, or else the batch that the running job belongs to, or else None."""
     if (block := open_block()) is not None:
-        return block.batch
+        return cast("Batch", block.batch)
     id = running.get()
     return None if id is None else Batch.get(id)
 
 
 async def acurrent_batch() -> Batch | None:
-    """See current_batch()."""
+    """Asynchronous version of `current_batch()`."""
     return await sync_to_async(current_batch, thread_sensitive=True)()
 
 
-def _refuse(one: Kept, outcome: outcomes.Entered) -> None:
+def _reject_or_drop(one: BufferedJob, outcome: outcomes.Entered) -> None:
     error = refusals.enqueue_error(one.work, outcome)
     policy = refusals.policy_of(one.work.constraints, outcome)
     if policy in {"reject", "raise"}:
@@ -395,29 +393,29 @@ def _refuse(one: Kept, outcome: outcomes.Entered) -> None:
 
 def _encoded(properties: Mapping[str, Any] | None) -> str:
     if properties is not None and not isinstance(properties, Mapping):
-        raise TypeError(f"The properties of a batch are a dict, not a {type(properties).__name__}.")
+        raise TypeError(f"The properties of a batch must be a dict, got {type(properties).__name__}.")
     return encode_value(dict(properties or {}), "properties", "The properties take")
 
 
 def _callback(event: str, task: Any) -> Callback:
     if not isinstance(task, PgbusTask):
         kind = "a task of another backend" if isinstance(task, Task) else f"a {type(task).__name__}"
-        raise InvalidTask(f"{event} takes a task of PgbusBackend, as in {event}=report, not {kind}.")
+        raise InvalidTask(f"{event} must be a task that uses PgbusBackend, as in {event}=report, got {kind}.")
     backend = task.get_backend()
     if not issubclass(backend.task_class, PgbusTask):
         raise InvalidTask(
-            f"{event}: {task.module_path} belongs to another backend, which enqueues it elsewhere. Where tests use another "
-            "backend, give the callbacks' tasks one of PgbusBackend by their `backend`."
+            f"{event}: {task.module_path} uses another backend, but callbacks must use PgbusBackend. "
+            "Set the task's `backend` option to an alias of PgbusBackend, in tests too."
         )
     _check_signature(event, task)
     if task.unique is not None or task.limit is not None:
         raise InvalidTask(
-            f"{event}: {task.module_path} is unique or limited, so it could be refused when the batch ends. Take a task "
-            "that enqueues it."
+            f"{event}: {task.module_path} is unique or limited, so it could be rejected when the batch ends. "
+            "Use a plain task that enqueues it."
         )
-    run_after: Any = task.run_after  # Django's annotation knows moments only
+    run_after: Any = task.run_after  # Django annotates it as a datetime, but a timedelta is allowed too.
     if not (run_after is None or isinstance(run_after, timedelta)):
-        raise InvalidTask(f"{event}: run_after is a timedelta from the end of the batch, not a moment.")
+        raise InvalidTask(f"{event}: run_after must be a timedelta, counted from the end of the batch, got a datetime.")
     checked_queue(task.queue_name)
     return Callback(
         task=checked_path(task),
@@ -429,7 +427,7 @@ def _callback(event: str, task: Any) -> Callback:
 
 
 def _check_signature(event: str, task: PgbusTask) -> None:
-    """Raise InvalidTask for a callback that cannot be called with its one argument: at the end it would be too late."""
+    """Raise InvalidTask now, rather than when the batch ends, if the callback cannot take one argument."""
     if error := call_error(task.func, 2 if task.takes_context else 1):
         raise InvalidTask(
             f"{event}: {task.module_path} cannot be called with one dict ({error}). Write it as "

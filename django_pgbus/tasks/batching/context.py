@@ -1,7 +1,8 @@
 """
-The block of a batch: what enqueues join while it is open.
+The state of an open `with Batch(...)` block, which enqueued jobs join.
 
-It ends once. What goes on in its context after that, an asyncio task that nobody awaited say, enqueues tasks of its own.
+Code can outlive the block in the same context, for example an asyncio task that was never awaited. Jobs that it enqueues
+after the block has ended do not belong to the batch.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
@@ -24,25 +25,22 @@ from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.payload import Payload
 from django_pgbus.tasks.sql import GIVE_IDS, SERVER
 
-if TYPE_CHECKING:
-    from django_pgbus.tasks.batching.batch import Batch
-
 current: ContextVar[Block | None] = ContextVar("pgbus_block", default=None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Kept:
-    """A member of an asynchronous block, until it is stored."""
+class BufferedJob:
+    """A job that was enqueued in an `async with` block and will be stored when the block ends."""
 
     work: outcomes.NewWork
     result: AnyTaskResult
     sender: type
-    server: str  # that issued its id
+    server: str  # identifies the database server that issued the job's id
 
 
-def check_ids(kept: Sequence[Kept]) -> None:
+def check_ids(buffered: Sequence[BufferedJob]) -> None:
     """Raise BatchError if the ids come from another server: after a failover, other jobs can get the same ones."""
-    if kept and {one.server for one in kept} != {SERVER.row().server}:
+    if buffered and {one.server for one in buffered} != {SERVER.row().server}:
         raise BatchError(
             "The database server was restarted or replaced while this batch was being filled, so the ids of its jobs "
             "may be issued again. Nothing was stored; create the batch again."
@@ -51,35 +49,38 @@ def check_ids(kept: Sequence[Kept]) -> None:
 
 class Block:
     """
-    One block, from its beginning to its end.
+    One execution of a batch's `with` or `async with` block.
 
-    `id` is that of the batch once it is there, `key` its uniqueness key as it is stored, `refused` why there is none.
-    Members are stored on the connection of the block, or where it `keeps` them, at its end.
+    batch: the `Batch` object that opened the block.
+    id: the batch's id, once it is stored.
+    key: the batch's uniqueness key in its stored form.
+    refused: the error, if the batch was dropped because its key is held.
+    buffers: True for an async block, which stores its jobs when it ends. A sync block stores each job immediately.
     """
 
-    def __init__(self, batch: Batch, *, key: str | None, keeps: bool) -> None:
+    def __init__(self, batch: object, *, key: str | None, buffers: bool) -> None:
         self.batch = batch
         self.id: int | None = None
         self.key = key
-        self.keeps = keeps
+        self.buffers = buffers
         self.refused: JobNotUnique | None = None
         self.ended = False
         self.in_hook = False  # see for_hook()
-        self.outer: Block | None = None  # the block of the hook that this one was opened in
+        self.outer: Block | None = None  # the enclosing block, if this one was opened inside an on_commit hook
         self.atomic: Any = None
-        self._connection = None if keeps else connections[database()]
-        self._kept: list[Kept] = []
+        self._connection = None if buffers else connections[database()]
+        self._buffered: list[BufferedJob] = []
         self._lock = threading.Lock()
 
     def for_hook(self) -> Block:
-        """Return the block in which one `on_commit` hook of this block runs. It has no transaction of its own."""
-        block = Block(self.batch, key=self.key, keeps=False)
+        """Return a block for running one of this block's `on_commit` hooks. It does not open a transaction."""
+        block = Block(self.batch, key=self.key, buffers=False)
         block.id, block.refused, block.in_hook = self.id, self.refused, True
         return block
 
     @contextmanager
     def reopened(self) -> Iterator[None]:
-        """Open a transaction in which a hook adds members; raises BatchFinished if it is too late for that."""
+        """Open a transaction in which an `on_commit` hook adds jobs. Raises BatchFinished if the batch has ended."""
         assert self.id is not None
         with transaction.atomic(using=database()):
             if not finish.open_again(self.id):
@@ -89,35 +90,38 @@ class Block:
                 )
             yield
 
-    def end(self) -> list[Kept]:
-        """Let nothing join any more, and return what was kept."""
+    def end(self) -> list[BufferedJob]:
+        """Close the block to new jobs, and return the buffered jobs."""
         with self._lock:
             self.ended = True
-            kept, self._kept = self._kept, []  # Its context may hold the block for long.
-            return kept
+            buffered, self._buffered = (
+                self._buffered,
+                [],
+            )  # Free them: a context may refer to the block for a long time.
+            return buffered
 
     def check_connection(self) -> None:
-        """Raise BatchError on another connection than that of the block's transaction: another thread's, say."""
-        if not (self.keeps or self.in_hook) and connections[database()] is not self._connection:
+        """Raise BatchError if the caller uses a different connection than the block, as another thread does."""
+        if not (self.buffers or self.in_hook) and connections[database()] is not self._connection:
             raise BatchError(
-                "This is another connection than that of the batch's block, in another thread perhaps: what is done here "
+                "The batch was opened on a different database connection, probably in another thread. Work done here "
                 "would not be part of the batch's transaction."
             )
 
     @property
     def outermost(self) -> Any:
-        """Return what tells one transaction from another: the outermost `atomic` of this one."""
+        """Return the outermost `atomic` object, which identifies the block's transaction."""
         connection: Any = self._connection
         return connection.atomic_blocks[0]
 
-    def will_call(self, hook: Callable[[], None]) -> bool:
-        """Return whether a hook waits for the commit of its transaction."""
+    def has_commit_hook(self, hook: Callable[[], None]) -> bool:
+        """Return whether `hook` is registered to run when the block's transaction commits."""
         connection: Any = self._connection
         return any(waiting == hook for _, waiting, _ in connection.run_on_commit)
 
     @property
     def has_failed(self) -> bool:
-        """Return whether PostgreSQL has given the transaction up, though nothing was raised to the end of the block."""
+        """Return whether the transaction was aborted or its connection closed, even if the block caught the error."""
         connection: Any = self._connection
         session = connection.connection
         return session is None or session.info.transaction_status in {
@@ -127,33 +131,33 @@ class Block:
 
     @property
     def is_broken(self) -> bool:
-        """Return whether its transaction can only be rolled back."""
+        """Return whether the block's transaction can only be rolled back."""
         connection: Any = self._connection
         return bool(connection.needs_rollback) or self.has_failed
 
     def check(self, works: Sequence[outcomes.NewWork]) -> None:
-        """Raise BatchError for a member that would wait for its own batch."""
+        """Raise BatchError if a job needs the uniqueness key that its own batch holds, since it could never run."""
         for work in works:
             key = work.constraints.unique
             if key is not None and key.key == self.key:
                 raise BatchError(
                     f"{work.task} needs the key {(key.name or key.key)[:200]!r}, which its own batch holds until all "
-                    "members have ended: it would never run. Give one of the two another key."
+                    "members have ended: the job would never run. Use a different key for the job or the batch."
                 )
 
-    def keep(
+    def buffer(
         self, task: AnyTask, works: Sequence[outcomes.NewWork], arguments: Sequence[Payload], alias: str, sender: type
     ) -> list[AnyTaskResult] | None:
-        """Keep members until the end and return their results, which have their ids already; None if it has ended."""
-        made = []
+        """Reserve ids for jobs, buffer the jobs and return their results. Return None if the block has already ended."""
+        jobs = []
         for work, given, (id, at, server) in zip(works, arguments, GIVE_IDS.tuples(count=len(works)), strict=True):
             result = results.fresh(task, outcomes.Enqueued(id, at), given, alias)
-            made.append(Kept(work=replace(work, id=id), result=result, sender=sender, server=server))
+            jobs.append(BufferedJob(work=replace(work, id=id), result=result, sender=sender, server=server))
         with self._lock:
             if self.ended:
                 return None
-            self._kept += made
-        return [one.result for one in made]
+            self._buffered += jobs
+        return [one.result for one in jobs]
 
 
 def open_block() -> Block | None:
@@ -165,7 +169,7 @@ def open_block() -> Block | None:
 
 
 def joined() -> Block | None:
-    """Return the block that an enqueue joins here, if any; raises BatchError on another connection than the block's."""
+    """Return the block that a job enqueued now would join, if any. Raises BatchError on the wrong connection."""
     block = open_block()
     if block is not None:
         block.check_connection()

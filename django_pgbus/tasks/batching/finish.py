@@ -1,7 +1,7 @@
 """
-How a batch begins and how it ends: transitions of the batch itself, one transaction each.
+Create, reopen and finish batches.
 
-Its members move by the transitions of `lifecycle.py`, which counts them and calls `finish` after the commit.
+The state of a batch's jobs changes in `lifecycle/`, which updates the batch's counts and calls `finish` after the commit.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from django_pgbus.tasks import tracing
 from django_pgbus.tasks.outcomes import HeldElsewhere
 from django_pgbus.uniqueness import keys
 
-ROUNDS: Final = 100  # of looking again; the sweep goes on
-EVENTS: Final = ("on_finish", "on_success", "on_failure")
+MAX_ROUNDS: Final = 100  # per call of `finish`; the periodic sweep handles what is left
+CALLBACK_NAMES: Final = ("on_finish", "on_success", "on_failure")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Callback:
-    """A task that is enqueued when a batch ends, as it is stored; `due_in` is in seconds."""
+    """The stored form of a task that is enqueued when a batch ends. `due_in` is its delay in seconds."""
 
     task: str
     queue: str
@@ -43,7 +43,7 @@ class Callback:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewBatch:
-    """What is asked for; `properties` is JSON text, `key` the uniqueness key as it was chosen."""
+    """A batch to be stored. `properties` is JSON, and `key` is the uniqueness key as the caller gave it."""
 
     description: str = ""
     properties: str = "{}"
@@ -53,9 +53,9 @@ class NewBatch:
 
 def open_batch(new: NewBatch) -> int | HeldElsewhere:
     """
-    Store a batch in the caller's transaction and return its id, or say who holds its key: then nothing is stored.
+    Store a batch in the caller's transaction and return its id. If its key is held, store nothing and return the holder.
 
-    A key that another open transaction has taken is waited for. Locks: none.
+    If another open transaction has taken the key, this waits for that transaction. Locks: none.
     """
     with transaction.atomic(using=database()):
         callbacks = json.dumps({event: _as_stored(callback) for event, callback in new.callbacks.items()})
@@ -70,7 +70,7 @@ def open_batch(new: NewBatch) -> int | HeldElsewhere:
 
 
 def _as_stored(callback: Callback) -> dict[str, Any]:
-    """Return a callback with the headers that its task will carry: whoever ends the batch knows nothing of them."""
+    """Return a callback as a dict with the current tracing headers. The process that finishes the batch lacks them."""
     if not tracing.hooks:
         return asdict(callback)
     about = tracing.Sending(operation="create", destination=callback.queue, task=callback.task)
@@ -82,39 +82,41 @@ def _as_stored(callback: Callback) -> dict[str, Any]:
 
 def open_again(id: int) -> bool:
     """
-    Keep a batch from being finished until the caller's transaction ends; return False if it is finished or gone.
+    Prevent a batch from finishing until the caller's transaction ends. Return False if it is finished or deleted.
 
-    Waits at most for whoever is just finishing it. Locks: batches (shared).
+    This waits only for a transaction that is currently finishing the batch. Locks: batches (shared).
     """
     return bool(sql.OPEN_AGAIN.tuples(id=id))
 
 
 def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
     """
-    Finish those of these batches that nothing is outstanding of, and return how many, and the keys that they held.
+    Finish each of these batches that has no outstanding jobs. Return how many finished, and the keys they released.
 
-    Each is a transaction of its own, which enqueues the callbacks. Looks again after each: a member that was settled
-    while the batch was locked found it locked. Locks: batches (skipping), batch_counts, uniqueness_keys.
+    Each batch is finished in a separate transaction, which also enqueues its callbacks. The counts are checked again
+    afterwards, because a worker that settled a job meanwhile skipped the locked batch.
+
+    Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
     wanted = set(ids)
     finished, freed = 0, []
-    for _ in range(ROUNDS):
-        looked = [one for one in counts.standing(wanted) if one.finished_at is None] if wanted else []
-        ended = [one.id for one in looked if not one.outstanding]
-        folded = [one.id for one in looked if one.outstanding and one.rows > counts.MANY_ROWS]
+    for _ in range(MAX_ROUNDS):
+        unfinished = [one for one in counts.standing(wanted) if one.finished_at is None] if wanted else []
+        ended = [one.id for one in unfinished if not one.outstanding]
+        folded = [one.id for one in unfinished if one.outstanding and one.rows > counts.MANY_ROWS]
         if not (ended or folded):
             break
         locked = False
         for id in (*ended, *folded):
             try:
-                row, found, was_free = _finish_one(id)
+                row, found, got_lock = _finish_one(id)
             except Exception as error:
                 if is_connection_loss(error):
                     raise
-                wanted.discard(id)  # It waits for the next sweep, and keeps no other from its end.
+                wanted.discard(id)  # Leave it to the next sweep, and continue with the other batches.
                 signals.batch_not_finished.send_robust(sender=None, id=id, exception=error)
                 continue
-            locked |= was_free
+            locked |= got_lock
             freed += found
             if row is not None:
                 finished += 1
@@ -122,18 +124,18 @@ def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
                     sender=None, id=row.id, total=row.total, succeeded=row.succeeded, failed=row.failed
                 )
         if not locked:
-            break  # Somebody else has all of them, and looks again.
-        wanted &= {one.id for one in looked}
+            break  # Other processes have locked all these batches, and will check them again.
+        wanted &= {one.id for one in unfinished}
     return finished, freed
 
 
 @contextmanager
 def _read_committed() -> Iterator[None]:
     """
-    Begin a transaction in which a statement after the lock sees what was committed before the lock was had.
+    Begin a READ COMMITTED transaction, whatever isolation level the project uses.
 
-    Whatever the project has set: by an older snapshot a member that was added meanwhile would be overlooked, and the batch
-    be finished without it.
+    A statement after the lock must see everything committed before it. An older snapshot could miss a newly added job, and
+    the batch would finish without that job.
     """
     outermost = not connections[database()].in_atomic_block
     with transaction.atomic(using=database()):
@@ -143,7 +145,7 @@ def _read_committed() -> Iterator[None]:
 
 
 def _finish_one(id: int) -> tuple[Any, list[str], bool]:
-    """Return the row of a batch that was finished, the keys it held, and whether nobody else had locked it."""
+    """Try to finish a batch. Return its row (None if unfinished), the released keys, and whether the lock was acquired."""
 
     def transition() -> tuple[Any, list[str], bool]:
         with _read_committed():
@@ -184,10 +186,10 @@ def _enqueue_callbacks(row: Any) -> None:
 
 def count_lost(ids: Iterable[int]) -> list[int]:
     """
-    Count the members of these batches that are nowhere as failed, and return the batches that were locked to find out.
+    Count the missing jobs of these batches as failed. Return the ids of the batches that appeared to miss jobs.
 
-    Only a hand in psql, or a restore of some of the tables, takes members away uncounted. Tests again under the lock, in a
-    second statement. Locks: batches (skipping).
+    Jobs go missing only through manual SQL or a partial restore. Each batch is checked again under its lock, in a second
+    statement. Locks: batches (skipping).
     """
     suspected = counts.deserted(sorted(ids))
 

@@ -1,9 +1,9 @@
 """
-Make the jobs that `transaction.on_commit` hooks of a batch's block enqueue members of that batch.
+Add the jobs that `transaction.on_commit` hooks enqueue to the batch in whose block the hooks were registered.
 
 The hooks run after the batch is committed, when a worker could already finish it. A block that registered hooks
-therefore also stores a placeholder: a delayed member that is deleted after the last hook. If the hooks do not all run,
-members may be missing. The placeholder then runs and fails, so the batch ends with `on_failure`.
+therefore also stores a placeholder: a delayed job that is deleted after the last hook. If the hooks do not all run, jobs
+may be missing. The placeholder then runs and fails, so the batch ends with `on_failure`.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class _PendingHooks:
         return run_in_batch
 
     def _hook_ended(self, *, aborts: bool) -> None:
-        """Delete the placeholder after the last hook. Run it now if a hook raised, since Django skips the rest."""
+        """Delete the placeholder after the last hook. If a hook raised, Django skips the rest, so run it now."""
         self._count -= 1
         placeholder, batch = self._placeholder, self._block.id
         if placeholder is None or batch is None or (self._count and not aborts):
@@ -113,7 +113,7 @@ def _store_placeholder(block: Block, queue: str | None) -> int:
 
 
 def _unvalidated_task(func: Callable[..., Any]) -> AnyTask:
-    """Declare a task whatever queues and backends the project's TASKS setting allows."""
+    """Declare a task without checking it against the queues and backends in the project's TASKS setting."""
     defaults = {field.name: field.default for field in fields(PgbusTask) if field.default is not MISSING}
     return unchecked(
         PgbusTask,
@@ -147,6 +147,6 @@ def _is_internal(hook: Hook) -> bool:
 
 
 def _runs_hooks(connection: Any) -> bool:
-    """Return False inside a TestCase and with autocommit off, where a placeholder would wait in vain."""
+    """Return whether the connection will run its on_commit hooks. It will not in a TestCase or with autocommit off."""
     in_test_case = any(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
     return bool(connection.commit_on_exit) and not in_test_case

@@ -1,8 +1,8 @@
 """
-How the function of a task or handler can be called.
+Check that a task or handler can be called with given arguments.
 
-Arguments are judged by the outermost callable, not by the function that its decorators wrap: a decorator may supply or
-consume arguments.
+The check uses the signature of the outermost callable, not of the function that its decorators wrap, because a decorator
+may add or remove arguments.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from django_pgbus.reprs import shorten
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.enqueueing import hints
 
-MOST_CACHED_NAMES: Final = 50  # Calls with more keyword arguments would make the cache large.
+MAX_CACHED_KEYWORDS: Final = 50  # Calls with more keyword arguments would make the cache large.
 
 
 def call_error(func: Callable[..., Any], positional: int, names: Collection[str] = ()) -> str | None:
@@ -37,7 +37,7 @@ _cached_call_error = lru_cache(maxsize=1024)(call_error)
 
 def check_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
     """Raise InvalidPayloadType (a TypeError) if a worker could never call the task with these arguments."""
-    find = _cached_call_error if len(kwargs) <= MOST_CACHED_NAMES else call_error
+    find = _cached_call_error if len(kwargs) <= MAX_CACHED_KEYWORDS else call_error
     if error := find(task.func, len(args) + bool(task.takes_context), tuple(kwargs)):
         parameters = inspect.signature(task.func, follow_wrapped=False).parameters
         unknown = [name for name in kwargs if name not in parameters]

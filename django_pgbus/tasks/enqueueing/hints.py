@@ -1,4 +1,4 @@
-"""What to write instead of the options and methods of Celery and other task queues."""
+"""Hints for error messages: the pgbus equivalents of options and methods from Celery and other task queues."""
 
 from __future__ import annotations
 

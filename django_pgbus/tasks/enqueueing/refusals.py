@@ -1,4 +1,4 @@
-"""Why a task was not let in, for the caller, the admin and whoever listens."""
+"""Build the errors and send the signals for a job that a uniqueness key or a concurrency limit rejected."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django_pgbus.tasks.redaction.scrubbing import MASK
 
 
 def enqueue_error(work: NewWork, refused: Entered) -> JobNotUnique | ConcurrencyLimitExceeded:
-    """Return the error for the caller of enqueue(). Its message masks a secret in the key, its `key` attribute does not."""
+    """Return the error for the caller of enqueue(). Secrets are masked in its message but not in its `key`."""
     error = error_of(work.task, refused)
     bound = work.constraints.unique if isinstance(refused, HeldElsewhere) else work.constraints.limit
     if bound is not None and MASK in bound.name:
@@ -19,34 +19,33 @@ def enqueue_error(work: NewWork, refused: Entered) -> JobNotUnique | Concurrency
 
 
 def error_of(task: str, refused: Entered) -> JobNotUnique | ConcurrencyLimitExceeded:
-    """Return the error that says why."""
+    """Return the JobNotUnique or ConcurrencyLimitExceeded error for a rejected job."""
     if isinstance(refused, HeldElsewhere):
-        return not_unique(f"{task} is not enqueued", refused)
+        return not_unique(f"{task} was not enqueued", refused)
     assert isinstance(refused, LimitReached)
     return ConcurrencyLimitExceeded(
-        f"{task} is not enqueued: {refused.to} at once are allowed for the key {refused.key[:200]!r}, and as many are "
-        "running or waiting.",
+        f"{task} was not enqueued: the key {refused.key[:200]!r} is at its limit of {refused.to} running or waiting jobs.",
         key=refused.key,
         limit=refused.to,
     )
 
 
 def not_unique(what: str, refused: HeldElsewhere) -> JobNotUnique:
-    """Return the error that says who holds the key; `what` is the sentence that comes before it."""
+    """Return a JobNotUnique error that names the key's holder. `what` is the start of the message."""
     holder = "" if refused.holder is None else str(refused.holder)
-    by = f"job or batch {holder} holds" if holder else "jobs that came and went held"
+    by = f"job or batch {holder} holds" if holder else "a series of short-lived jobs held"
     return JobNotUnique(f"{what}: {by} the key {refused.key[:200]!r}.", key=refused.key, holder=holder)
 
 
 def policy_of(constraints: Constraints, refused: Entered) -> str:
-    """Return what the task says is to be done then."""
+    """Return the `on_conflict` option of the constraint that rejected the job."""
     declared = constraints.unique if isinstance(refused, HeldElsewhere) else constraints.limit
     assert declared is not None
     return declared.on_conflict
 
 
 def announce(task: str, refused: Entered, policy: str) -> None:
-    """Say that a task was dropped."""
+    """Send `job_not_unique` or `limit_reached` for a job that was dropped."""
     if isinstance(refused, HeldElsewhere):
         signals.job_not_unique.send_robust(
             sender=None, task=task, key=refused.key, holder=refused.holder, policy=policy

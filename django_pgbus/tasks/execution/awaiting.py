@@ -12,11 +12,12 @@ from django_pgbus.queues.message import Delivery
 T = TypeVar("T")
 
 
-LEASE_POLL: Final = 0.05  # seconds between checks that a coroutine awaited in a job thread still has its lease
+# How often a coroutine that is awaited in a job thread checks that its job still has the lease.
+LEASE_POLL_SECONDS: Final = 0.05
 
 
 async def await_uncancelled(call: Awaitable[T]) -> T:
-    """Await to the end, however often this is cancelled."""
+    """Await `call` until it finishes, even if the awaiting task is cancelled meanwhile."""
     pending = asyncio.ensure_future(call)
     while True:
         try:
@@ -27,18 +28,23 @@ async def await_uncancelled(call: Awaitable[T]) -> T:
 
 
 async def await_while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
-    """Await `call`. Cancel it and raise TaskSuperseded once another delivery has taken over."""
+    """Await `call`. If the job loses its lease first, cancel the call and raise TaskSuperseded."""
     pending = asyncio.ensure_future(call)
     while not pending.done():
         if delivery.superseded:
             pending.cancel()
             await asyncio.gather(pending, return_exceptions=True)
-            raise TaskSuperseded("Another delivery took over.")
-        await asyncio.wait([pending], timeout=LEASE_POLL)
+            raise TaskSuperseded("The job lost its lease and may be running in another worker.")
+        await asyncio.wait([pending], timeout=LEASE_POLL_SECONDS)
     return pending.result()
 
 
 async def await_with_timeout(seconds: float | None, call: Awaitable[T], *, declared: float | None = None) -> T:
+    """
+    Await `call`, and raise TaskTimeout after `seconds` (None for no limit).
+
+    `declared` is the timeout to name in the error when `seconds` is only the remainder of it.
+    """
     if seconds is None:
         return await call
     try:

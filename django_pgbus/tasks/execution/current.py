@@ -1,4 +1,4 @@
-"""The job that the calling code runs in."""
+"""The context variable that holds the job being run, or None outside a job."""
 
 from __future__ import annotations
 

@@ -15,13 +15,13 @@ from typing import Any, Final
 
 from django_pgbus.tasks.masking import Masked
 
-MAX_EXCEPTIONS: Final = 30  # of one chain or group
-MAX_MEMBERS: Final = 15  # of one group; Python prints no more
+MAX_EXCEPTIONS: Final = 30  # per exception chain or group
+MAX_MEMBERS: Final = 15  # per exception group; Python prints no more than this
 MAX_NOTES: Final = 20
 
 
 def stand_in(error: BaseException, rewrite: Callable[[str], str], skipped: tuple[str, ...] = ()) -> Exception:
-    """Return the copy, without its leading frames in the `skipped` modules."""
+    """Return a copy of `error` whose messages went through `rewrite`. Leading frames in `skipped` modules are omitted."""
     seen: set[int] = set()
 
     def is_wanted(other: BaseException | None) -> bool:
@@ -33,15 +33,15 @@ def stand_in(error: BaseException, rewrite: Callable[[str], str], skipped: tuple
         group = original.exceptions[:MAX_MEMBERS] if isinstance(original, BaseExceptionGroup) else ()
         members = [copy(member, member.__traceback__) for member in group if is_wanted(member)]
         named = _class_named(str(kind.__module__), kind.__qualname__, is_group=bool(members))
-        made: Exception = named(message, members) if members else named(message)
+        copied: Exception = named(message, members) if members else named(message)
         notes = getattr(original, "__notes__", None)
         for note in notes[:MAX_NOTES] if isinstance(notes, (list, tuple)) else ():
-            made.add_note(rewrite(_text_of(note)))
+            copied.add_note(rewrite(_text_of(note)))
         if is_wanted(cause := original.__cause__):
-            made.__cause__ = copy(cause, cause.__traceback__)
+            copied.__cause__ = copy(cause, cause.__traceback__)
         elif not original.__suppress_context__ and is_wanted(context := original.__context__):
-            made.__context__ = copy(context, context.__traceback__)
-        return made.with_traceback(_without_variables(frames))
+            copied.__context__ = copy(context, context.__traceback__)
+        return copied.with_traceback(_without_variables(frames))
 
     return copy(error, own_frames(error, skipped))
 
@@ -68,14 +68,18 @@ def _class_named(module: str, qualname: str, *, is_group: bool) -> type:
 
 
 def _without_variables(frames: TracebackType | None) -> TracebackType | None:
-    made = None
+    copied = None
     for frame, line in reversed(list(traceback.walk_tb(frames))):
-        made = TracebackType(made, _empty_frame(frame), -1, line or 0)
-    return made
+        copied = TracebackType(copied, _empty_frame(frame), -1, line or 0)
+    return copied
 
 
 def _empty_frame(like: FrameType) -> FrameType:
-    """Return a frame with the same file and function. That of an unstarted generator has no variables and no caller."""
+    """
+    Return a frame with the file and function name of `like`, but without local variables or a caller.
+
+    Frames cannot be created directly, so this takes the frame of a generator that has not started.
+    """
     code = _template.__code__.replace(co_filename=like.f_code.co_filename, co_name=like.f_code.co_name)
     frame: FrameType = FunctionType(code, {"__name__": like.f_globals.get("__name__")})().gi_frame
     return frame

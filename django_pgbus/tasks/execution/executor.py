@@ -1,10 +1,10 @@
 """
-Running one delivery, as a list of steps.
+Run one claimed job and return its outcome.
 
-    attempts left? -> importable? -> decodable? -> started -> call -> outcome
+    check attempts -> import the function -> decode the arguments -> call -> outcome
 
-Every step that fails is a failed attempt with a readable reason, never a stop for other messages. What a run came
-to is a value (`Success`, `PutOff`, `GaveUp`, `Done`); a completer writes it.
+A failure in any step fails this attempt, with a readable reason, and does not affect other jobs. The outcome is a value
+such as `Success`, `PutOff` or `GaveUp`, which the worker's completer thread writes to the database.
 """
 
 from __future__ import annotations
@@ -60,32 +60,32 @@ __all__ = ["NOT_NOW", "Done", "Executor", "HandBack", "Outcome", "Run", "Superse
 # A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
 _OWN_MODULES: Final = (__name__, await_with_timeout.__module__, asend_safely.__module__)
 
-CONFLICT_TRIES: Final = 3
-NOT_NOW: Final = 5.0  # seconds until a job is tried again that could not be started, through no fault of its own
+MAX_CONFLICT_TRIES: Final = 3
+NOT_NOW: Final = 5.0  # The delay for a job that could not start for a reason outside the job, such as a database error.
 
 
 class Executor:
-    """Runs deliveries for one worker; holds nothing of a run."""
+    """Runs the jobs of one worker. It keeps no per-job state, so all job threads share it."""
 
     def __init__(self, *, worker: str, watch: Watch, armed: Callable[[], None] = lambda: None) -> None:
         self._worker = worker
         self._watch = watch
-        self._armed = armed  # called when a run with a timeout begins
+        self._on_armed = armed  # called when a run with a timeout begins
 
-    # --- the steps ------------------------------------------------------------------------------------
+    # --- running ---------------------------------------------------------------------------------------
 
     def prepare(self, delivery: Delivery) -> Run | Outcome:
-        """Return a run ready to be called, or the outcome of a delivery that cannot run."""
+        """Load the job's function and decode its arguments. Return a `Run`, or the outcome if the job cannot run."""
         limit = get_settings().MAX_ATTEMPTS
         try:
             runnable = load(delivery)
         except BaseException as error:
-            if (spent := self._spent(delivery, limit)) is not None:
-                return spent
-            return self._failed_before(Run(self, delivery, Call(delivery, None, time.monotonic())), error, limit)
+            if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
+                return exhausted
+            return self._failed_before_call(Run(self, delivery, Call(delivery, None, time.monotonic())), error, limit)
         limit = runnable.policy.max_attempts
-        if (spent := self._spent(delivery, limit)) is not None:
-            return spent
+        if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
+            return exhausted
         call = Call(delivery, runnable, time.monotonic())
         run = Run(self, delivery, call)
         try:
@@ -94,21 +94,21 @@ class Executor:
                     return self.not_now(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
-            constraints.of(delivery.constraints)  # What cannot be read cannot have been kept: a failed attempt.
+            constraints.of(delivery.constraints)  # Unreadable constraints were not enforced, so fail the attempt.
         except BaseException as error:
-            return self._failed_before(run, error, limit)
+            return self._failed_before_call(run, error, limit)
         delivery.started_at = call.began
         delivery.started = True
         return run
 
     def run(self, run: Run) -> Outcome:
-        """Call a sync function and return what it came to."""
-        if (instead := outcome_if_skipped(run.delivery)) is not None:
-            return instead
+        """Call a sync function and return the outcome."""
+        if (outcome := outcome_if_skipped(run.delivery)) is not None:
+            return outcome
         if not tracing.hooks:
             return self._run(run)
-        with tracing.running_delivery(run.delivery) as about:
-            return record_for_tracing(about, self._run(run))
+        with tracing.running_delivery(run.delivery) as trace:
+            return record_for_tracing(trace, self._run(run))
 
     def _run(self, run: Run) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -129,13 +129,13 @@ class Executor:
         return self._succeeded(run, value, encoded)
 
     async def arun(self, run: Run) -> Outcome:
-        """Await an async function and return what it came to; being cancelled once it has ended changes nothing."""
-        if (instead := outcome_if_skipped(run.delivery)) is not None:
-            return instead
+        """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
+        if (outcome := outcome_if_skipped(run.delivery)) is not None:
+            return outcome
         if not tracing.hooks:
             return await self._arun(run)
-        with tracing.running_delivery(run.delivery) as about:
-            return record_for_tracing(about, await self._arun(run))
+        with tracing.running_delivery(run.delivery) as trace:
+            return record_for_tracing(trace, await self._arun(run))
 
     async def _arun(self, run: Run) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -147,9 +147,9 @@ class Executor:
             value = await self._acall(run)
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
-            # Cancelled, whatever it raises then: a clean-up may fail, a library raise an error of its own instead.
-            if (instead := outcome_if_cancelled(run.call)) is not None:
-                return instead
+            # A cancelled job may raise any exception: its cleanup can fail, or a library can wrap the error.
+            if (outcome := outcome_if_cancelled(run.call)) is not None:
+                return outcome
             return await await_uncancelled(sync_to_async(self._after)(run, error))
         ended = time.monotonic()
         with contextlib.suppress(asyncio.CancelledError):
@@ -165,13 +165,13 @@ class Executor:
             return runnable.func(*positional, **call.kwargs)
         self._watch.arm(run.delivery, timeout)
         try:
-            self._armed()
+            self._on_armed()
             return runnable.func(*positional, **call.kwargs)
         finally:
             try:
                 self._watch.disarm()
-            except (TaskTimeout, TaskSuperseded):  # At the last moment, perhaps before anything was disarmed.
-                self._watch.disarm()  # It is raised once at most.
+            except (TaskTimeout, TaskSuperseded):  # Raised just now, possibly before disarm() took effect.
+                self._watch.disarm()  # The watch raises at most once per run, so this call completes.
                 raise
 
     async def _acall(self, run: Run) -> Any:
@@ -179,7 +179,7 @@ class Executor:
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
         calls = sync_calls.noted()
-        with self._watch.awaiting(run.delivery, timeout, self._armed):
+        with self._watch.awaiting(run.delivery, timeout, self._on_armed):
             async with scope.stoppable(timeout):
                 try:
                     return await await_with_timeout(timeout, runnable.func(*positional, **call.kwargs))
@@ -189,29 +189,29 @@ class Executor:
 
     def _await_returned(self, run: Run, coroutine: Awaitable[Any]) -> Any:
         """
-        Await what a sync function returned, as a plain decorator around an async function does.
+        Await a coroutine that a sync function returned. A sync decorator on an async function does that.
 
-        Its ORM calls come back to this thread, and so into the transaction of a transactional task.
+        The coroutine's ORM calls run in this thread, and so inside the transaction of a transactional task.
         """
         timeout = run.runnable.policy.timeout
-        left = None if timeout is None else max(0.0, run.began + timeout - time.monotonic())
-        with self._watch.awaiting(run.delivery, left, self._armed):
+        remaining = None if timeout is None else max(0.0, run.began + timeout - time.monotonic())
+        with self._watch.awaiting(run.delivery, remaining, self._on_armed):
             return async_to_sync(await_while_leased)(
-                run.delivery, await_with_timeout(left, coroutine, declared=timeout)
+                run.delivery, await_with_timeout(remaining, coroutine, declared=timeout)
             )
 
     def _run_transactional(self, run: Run) -> Outcome:
         """
-        Call the function and settle its message in one transaction: its effects happen exactly once, or not at all.
+        Call the function and settle its job in one transaction, so that its writes happen at most once.
 
-        A conflict rolls back and runs again without costing an attempt. After a lost connection the outcome is
-        looked up and the function never run blindly again. What fails after the commit takes nothing back.
+        After a deadlock or serialization failure, the function runs again without using an attempt. After a lost
+        connection, the database is asked whether the commit happened. An error after the commit does not fail the job.
         """
-        for tries in range(1, CONFLICT_TRIES + 1):
+        for tries in range(1, MAX_CONFLICT_TRIES + 1):
             committed = threading.Event()
             try:
                 with contextlib.ExitStack() as hooks, transaction.atomic(using=database()):
-                    transaction.on_commit(partial(self._committed, run, committed, hooks), using=database())
+                    transaction.on_commit(partial(self._on_commit, run, committed, hooks), using=database())
                     with as_it_was(database()):
                         value = self._call(run)
                         if type(value) is CoroutineType:
@@ -220,16 +220,16 @@ class Executor:
                     ended = time.monotonic()
                     success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
                     if not _archived(run, success):
-                        raise TaskSuperseded("Another delivery took over; this transaction is rolled back.")
-                    run.delivery.ended = True  # A beat that finds it gone has not lost it.
+                        raise TaskSuperseded("The job lost its lease, so its transaction is rolled back.")
+                    run.delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
             except BaseException as error:
                 if committed.is_set():
                     announce(f"on_commit() of {run.delivery.task}", describe(error, scrub=_scrub_of(run)).exc_info)
                     break
                 if not isinstance(error, OperationalError):
                     raise
-                if is_conflict(error) and tries < CONFLICT_TRIES:
-                    self._begin_anew(run)
+                if is_conflict(error) and tries < MAX_CONFLICT_TRIES:
+                    self._reload_arguments(run)
                     continue
                 if is_connection_loss(error) and self._settled_before(run):
                     break
@@ -238,13 +238,13 @@ class Executor:
         send_safely(run.runnable.succeeds, run.call, value)
         return Done(delivery=run.delivery, ran_for=time.monotonic() - run.began)
 
-    def _committed(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
-        """Be the first hook of the commit; those of the function, which follow, get as much time as it had."""
+    def _on_commit(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
+        """Record the commit. This first on_commit hook also restarts the timeout for the function's own hooks."""
         committed.set()
-        hooks.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._armed))
+        hooks.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._on_armed))
 
-    def _begin_anew(self, run: Run) -> None:
-        """Read the message once more: a rollback does not take back what the function did to its arguments."""
+    def _reload_arguments(self, run: Run) -> None:
+        """Decode the arguments again. The function may have changed them, and a rollback does not undo that."""
         run.delivery.ended = False
         run.call.subject = None
         run.runnable.open(run.call, self._worker)
@@ -257,7 +257,7 @@ class Executor:
             try:
                 return bool(lifecycle.settled_before([run.delivery]))
             except OperationalError:
-                time.sleep(1.0)  # Unknown until the database is back; the lease bounds how long this may matter.
+                time.sleep(1.0)  # Wait for the database. Once the lease has expired, the answer no longer matters.
         return False
 
     # --- outcomes -------------------------------------------------------------------------------------
@@ -286,26 +286,26 @@ class Executor:
             send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
         return self._failed(run, error, run.runnable.policy.max_attempts)
 
-    def _failed_before(self, run: Run, error: BaseException, limit: int) -> Outcome:
-        """Return what an attempt leads to that failed before its function could be called."""
+    def _failed_before_call(self, run: Run, error: BaseException, limit: int) -> Outcome:
+        """Return the outcome of an attempt that failed before its function could be called."""
         if not tracing.hooks:
             return self._failed(run, error, limit)
-        with tracing.running_delivery(run.delivery) as about:
-            return record_for_tracing(about, self._failed(run, error, limit))
+        with tracing.running_delivery(run.delivery) as trace:
+            return record_for_tracing(trace, self._failed(run, error, limit))
 
     def _failed(self, run: Run, error: BaseException, limit: int) -> Outcome:
-        """Return what a failed attempt leads to, whatever else fails meanwhile: another one, or a dead letter."""
+        """Return a retry or a dead letter for a failed attempt, even if handling the failure raises too."""
         try:
             scrub = _scrub_of(run)
             failure = describe(error, *_OWN_MODULES, scrub=scrub)
-            # Django's log line, and that of a receiver which raises, print the exception being handled.
-            return while_handling(failure.exc_info, partial(self._judged, run, error, failure, limit))
-        except BaseException as worse:  # What an exception or an argument is to say of itself is the job's own code.
-            announce("handling of a failed attempt", worse)
-            return self._plainly_failed(run, error)
+            # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
+            return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure, limit))
+        except BaseException as second_error:  # Formatting an exception or an argument runs the project's code.
+            announce("handling of a failed attempt", second_error)
+            return self._failed_with_defaults(run, error)
 
-    def _judged(self, run: Run, error: BaseException, failure: Described, limit: int) -> Outcome:
-        """Return what a failed attempt leads to, as the job's own code wants it, and say so."""
+    def _retry_or_dead_letter(self, run: Run, error: BaseException, failure: Described, limit: int) -> Outcome:
+        """Choose between a retry and a dead letter using the job's backoff function, and send the signals."""
         ended = time.monotonic()
         delivery, runnable, call = run.delivery, run.call.runnable, run.call
         if runnable is not None:
@@ -313,21 +313,21 @@ class Executor:
         delay: float | None = None
         reason = "exhausted"
         if delivery.attempts < limit:
-            delay = None if run.returned else self._delay(run, error)
+            delay = None if run.returned else self._retry_delay(run, error)
             reason = "retry" if delay is not None else "gave_up"
         if delay is not None:
             report_failed_attempt(type(self), call, error, failure, delay)
         else:
             report_dead_letter(type(self), call, error, failure, reason)
-        return outcome_of_failure(run.call, self._entry(run, error, failure.traceback), delay, reason, ended)
+        return outcome_of_failure(run.call, self._error_entry(run, error, failure.traceback), delay, reason, ended)
 
-    def _plainly_failed(self, run: Run, error: BaseException) -> Outcome:
-        """Return what a failed attempt leads to by the defaults alone: nothing of the job's own code is called again."""
+    def _failed_with_defaults(self, run: Run, error: BaseException) -> Outcome:
+        """Choose between a retry and a dead letter using the default backoff. This runs no project code."""
         delivery, runnable = run.delivery, run.call.runnable
         limit = runnable.policy.max_attempts if runnable is not None else get_settings().MAX_ATTEMPTS
-        # Not its traceback: nobody can tell any more what in it is sensitive.
+        # Omit the traceback, because its secrets cannot be masked here.
         text = f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
-        entry = self._entry(run, error, text)
+        entry = self._error_entry(run, error, text)
         if delivery.attempts >= limit or run.returned:
             return outcome_of_failure(
                 run.call, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
@@ -335,31 +335,31 @@ class Executor:
         return outcome_of_failure(run.call, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
 
     def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
-        """Return a snooze for a run that `part` could not start: handed back, it would be claimed again at once."""
+        """Log that `part` could not start the job, and snooze it. A requeued job would be claimed again at once."""
         announce(part, error)
         return self._after(run, Snooze(NOT_NOW))
 
     def without_outcome(self, run: Run, error: BaseException) -> Outcome:
-        """Return what a run comes to that was ended by `error` before anybody could say what it had come to."""
+        """Return the outcome for a run in which `error` escaped the normal error handling."""
         announce("end of a run", error)
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
-        return outcome_if_cancelled(run.call) or self._plainly_failed(run, error)
+        return outcome_if_cancelled(run.call) or self._failed_with_defaults(run, error)
 
     @staticmethod
-    def _delay(run: Run, error: BaseException) -> float | None:
+    def _retry_delay(run: Run, error: BaseException) -> float | None:
         runnable = run.call.runnable
-        own = runnable.policy.backoff if runnable is not None else None
+        declared = runnable.policy.backoff if runnable is not None else None
         failures = run.delivery.attempts
         try:
-            subject = runnable.subject_of(run.call) if own is not None and runnable is not None else None
-            return backoff.delay(own, error, subject, failures, path=run.delivery.task, scrub=_scrub_of(run))
-        except BaseException as left:  # Who heard that it is broken has exited.
-            announce(signals.RECEIVER, left)
+            subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
+            return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=_scrub_of(run))
+        except BaseException as receiver_error:  # A receiver of `backoff_broken` exited.
+            announce(signals.RECEIVER, receiver_error)
             return backoff.default_delay(failures)
 
-    def _spent(self, delivery: Delivery, limit: int) -> GaveUp | None:
-        """Return the outcome of a message that has no attempt left: it is not run once more."""
+    def _outcome_if_exhausted(self, delivery: Delivery, limit: int) -> GaveUp | None:
+        """Return a dead-letter outcome if the job has already used all its attempts, otherwise None."""
         if delivery.attempts <= limit:
             return None
         lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
@@ -378,9 +378,7 @@ class Executor:
             delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
         )
 
-    # --- what is said of a run ------------------------------------------------------------------------
-
-    def _entry(self, run: Run, error: BaseException, text: str) -> dict[str, Any]:
+    def _error_entry(self, run: Run, error: BaseException, text: str) -> dict[str, Any]:
         return {
             "exception": path_of(error),
             "traceback": text,
@@ -391,7 +389,7 @@ class Executor:
 
 @dataclass(slots=True)
 class Run:
-    """One delivery on its way through the steps."""
+    """A job that is ready to be called."""
 
     executor: Executor
     delivery: Delivery
@@ -400,25 +398,25 @@ class Run:
 
     @property
     def runnable(self) -> Runnable:
-        """Return what the code says of it; only once it is loaded."""
+        """Return the task or handler. It must already be loaded."""
         assert self.call.runnable is not None
         return self.call.runnable
 
     @property
     def began(self) -> float:
-        """Return the monotonic time at which it began."""
+        """Return the monotonic time at which the run began."""
         return self.call.began
 
     def sync(self) -> Outcome:
-        """Run it in this thread, with nothing left over from another run in its context."""
+        """Run the job in this thread, in a fresh context that holds no variables of earlier jobs."""
         try:
             return scope.fresh_context().run(self.executor.run, self)
-        except BaseException as error:  # An interrupt at the last moment, or a mistake here: never the thread's end.
+        except BaseException as error:  # A late timeout, or a bug in the executor, must not end the thread.
             return self.executor.without_outcome(self, error)
 
 
 def _encoded(run: Run, value: Any) -> str:
-    """Return the result as JSON, or raise InvalidPayload and rule out another attempt."""
+    """Return the return value as JSON. If it cannot be stored, raise InvalidPayload and prevent a retry."""
     try:
         return run.runnable.encoded(value)
     except BaseException as error:  # A lazy value or a custom mapping runs the project's code here.
@@ -428,7 +426,7 @@ def _encoded(run: Run, value: Any) -> str:
 
 
 def _archived(run: Run, success: Success) -> bool:
-    """Archive a transactional run and return whether it still had its lease. Raises InvalidPayload as `_encoded` does."""
+    """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `_encoded`."""
     try:
         return bool(lifecycle.succeed([success], success.ended))
     except DatabaseError as error:

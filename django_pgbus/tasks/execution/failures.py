@@ -15,7 +15,7 @@ T = TypeVar("T")
 Scrub = Callable[[str], str]
 
 TRACEBACK_BYTES: Final = 16 * 1024
-PATH_BYTES: Final = 500
+MAX_PATH_BYTES: Final = 500
 # Bytes kept of each message. The first limit with which the whole traceback fits is used.
 MESSAGE_BYTES: Final = (8000, 2000, 300)
 
@@ -23,10 +23,10 @@ MESSAGE_BYTES: Final = (8000, 2000, 300)
 @dataclass(frozen=True, slots=True)
 class Described:
     """
-    A failure, as it is stored and logged.
+    A failure in the form in which it is stored and logged.
 
-    path, traceback: the exception's class and its traceback. The database accepts both.
-    exc_info: what loggers and error trackers may get: the exception, or a masked copy if the run has secrets.
+    path, traceback: the exception's class path and its traceback, both valid in the database's encoding.
+    exc_info: the exception to give to loggers and error trackers. It is a masked copy if the job has secrets.
     """
 
     path: str
@@ -36,10 +36,10 @@ class Described:
 
 def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) -> Described:
     """
-    Describe a failure, without its leading frames in the `skipped` modules.
+    Describe a failure, omitting its leading frames in the `skipped` modules.
 
-    `scrub` masks the secrets of the run; pass None if it declares none. It gets each message whole, before anything is
-    escaped or cut. This function raises only what `scrub` raises.
+    `scrub` masks the job's secrets; pass None if it declares none. Each message is passed to `scrub` in full, before it is
+    escaped or shortened. This function raises only if `scrub` does.
     """
     if scrub is None:
         text = storable(_formatted(error, skipped))
@@ -51,7 +51,7 @@ def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) ->
         text = storable(mask(_formatted(copy, ())))  # Source lines may hold a secret too.
         if len(text.encode()) <= TRACEBACK_BYTES:
             break
-    # The innermost frames and the last message are at the end.
+    # Keep more of the end, which has the innermost frames and the last message.
     text = _shortened(text, TRACEBACK_BYTES, head=TRACEBACK_BYTES // 4)
     return Described(path_of(error), text, error if scrub is None else copy)
 
@@ -59,16 +59,17 @@ def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) ->
 def path_of(error: BaseException) -> str:
     """Return the dotted path of the exception's class."""
     kind = type(error)
-    return _shortened(storable(f"{kind.__module__}.{kind.__qualname__}"), PATH_BYTES, head=PATH_BYTES // 2)
+    return _shortened(storable(f"{kind.__module__}.{kind.__qualname__}"), MAX_PATH_BYTES, head=MAX_PATH_BYTES // 2)
 
 
 def while_handling(error: BaseException, call: Callable[[], T]) -> T:
-    """Return what `call` returns. It sees `error` in sys.exc_info(), and whatever it raises has that as its context."""
+    """Run `call` as if inside an `except` block for `error`, so that sys.exc_info() returns `error`."""
     frames, context = error.__traceback__, error.__context__
     try:
         raise error
     except BaseException:
-        # Raising added this frame, and chained the exception that was being handled, which may be the unmasked one.
+        # Undo two effects of raising: the added frame, and the link to the exception that was being handled,
+        # which may be the unmasked original.
         BaseException.with_traceback(error, frames)
         BaseException.__setattr__(error, "__context__", context)
         return call()
@@ -77,8 +78,8 @@ def while_handling(error: BaseException, call: Callable[[], T]) -> T:
 def _formatted(error: BaseException, skipped: tuple[str, ...]) -> str:
     try:
         return "".join(traceback.format_exception(type(error), error, own_frames(error, skipped)))
-    except BaseException as worse:  # Formatting runs the exception's own code.
-        return f"{type(error).__name__} (its description failed with {type(worse).__name__})"
+    except BaseException as second_error:  # Formatting runs the exception's own code.
+        return f"{type(error).__name__} (its description failed with {type(second_error).__name__})"
 
 
 def _message(mask: Scrub, limit: int, text: str) -> str:

@@ -1,4 +1,4 @@
-"""Announce a dead letter that was made outside its run, so that the log and Sentry report it like any other."""
+"""Report a job that was dead-lettered outside the executor, so that the log and Sentry show it like any other."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from django_pgbus.tasks.execution.failures import describe
 
 
 def announce(delivery: Delivery, error: BaseException, reason: str) -> None:
-    """Send `task_dead_lettered`. `error` is one of ours, and must not quote the job's arguments."""
+    """Send `task_dead_lettered`. `error` is not masked, so it must not quote the job's arguments."""
     with sentry.reported_once(error, sentry.about_job(delivery)):
         signals.task_dead_lettered.send_robust(
             sender=None,

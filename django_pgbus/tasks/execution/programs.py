@@ -1,4 +1,4 @@
-"""Find the programs that a job started, with their descendants, and end them."""
+"""Find and terminate the subprocesses that a job started, including their descendants."""
 
 from __future__ import annotations
 
@@ -13,24 +13,25 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-# An environment variable that descendants inherit. It identifies those whose parent has already exited.
+# An environment variable that descendants inherit. It identifies descendants whose parent has already exited.
 MARK: Final = "PGBUS_RUN"
-GRACE: Final = 2.0  # seconds between SIGTERM and SIGKILL
-KILL_WAIT: Final = 3.0  # seconds to wait after SIGKILL; a process in uninterruptible I/O can take longer
-POLL: Final = 0.02
-START_TOLERANCE: Final = 1.0  # seconds; a process with a known id that started later has only reused the id
+GRACE: Final = 2.0  # between SIGTERM and SIGKILL
+KILL_WAIT_SECONDS: Final = 3.0  # after SIGKILL; a process in uninterruptible I/O can take longer
+POLL_SECONDS: Final = 0.02
+# A process that started this much later than recorded is a different one with a reused pid.
+START_TOLERANCE_SECONDS: Final = 1.0
 PROC: Final = Path("/proc")
 
 
-class Process(NamedTuple):
-    """A process that is alive."""
+class ProcessInfo(NamedTuple):
+    """A running process."""
 
     parent: int
     started: float | None  # on the monotonic clock, rounded down to a clock tick; None without /proc
 
 
 def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any, Any] | None:
-    """Return Popen's `env` with MARK added. An environment without PATH is minimal on purpose, and stays so."""
+    """Return Popen's `env` with MARK added. An `env` without PATH is minimal on purpose and is left unchanged."""
     full = _inherited_environment() if env is None else env
     if full is None or (env is not None and not any(name in ("PATH", b"PATH") for name in env)):
         return env
@@ -62,43 +63,43 @@ def children_of(thread_id: int | None, since: float) -> list[int]:
 
 def end(known: Mapping[int, float], marks: Iterable[str]) -> None:
     """
-    Terminate processes and their descendants, kill those that outlast the grace, and return when all have exited.
+    Send SIGTERM to processes and their descendants, then SIGKILL after a grace period, and wait until they exit.
 
     known: process ids, each with a monotonic time at which the process existed.
-    marks: values of MARK. Processes that carry one are ended too.
+    marks: values of MARK. Processes that have one of them in their environment are terminated too.
     """
     entries = {f"{MARK}={mark}".encode() for mark in marks}
     if not known and not entries:
         return
-    table = _table()
-    targets = {pid for pid, at in known.items() if pid in table and _is_same(table[pid], at)} - _shared()
+    table = _process_table()
+    targets = {pid for pid, at in known.items() if pid in table and _is_same(table[pid], at)} - _shared_servers()
     kill_at = time.monotonic() + GRACE
     terminated: set[int] = set()
     while True:
         targets = _with_descendants((targets & table.keys()) | _marked(table, entries), table)
         now = time.monotonic()
-        if not targets or now > kill_at + KILL_WAIT:
+        if not targets or now > kill_at + KILL_WAIT_SECONDS:
             return
         for pid in sorted(targets if now >= kill_at else targets - terminated):
             with contextlib.suppress(OSError):  # It has exited, or runs as another user.
                 os.kill(pid, signal.SIGKILL if now >= kill_at else signal.SIGTERM)
         terminated |= targets
-        time.sleep(POLL)
-        table = _table()
+        time.sleep(POLL_SECONDS)
+        table = _process_table()
 
 
-def _is_same(process: Process, at: float) -> bool:
-    return process.parent == os.getpid() if process.started is None else process.started <= at + START_TOLERANCE
+def _is_same(process: ProcessInfo, at: float) -> bool:
+    return process.parent == os.getpid() if process.started is None else process.started <= at + START_TOLERANCE_SECONDS
 
 
-def _shared() -> set[int | None]:
+def _shared_servers() -> set[int | None]:
     """Return the servers that multiprocessing starts on first use and that all jobs share."""
     server = getattr(sys.modules.get("multiprocessing.forkserver"), "_forkserver", None)
     tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
     return {getattr(server, "_forkserver_pid", None), getattr(tracker, "_pid", None)}
 
 
-def _with_descendants(pids: set[int], table: Mapping[int, Process]) -> set[int]:
+def _with_descendants(pids: set[int], table: Mapping[int, ProcessInfo]) -> set[int]:
     while more := {pid for pid, process in table.items() if process.parent in pids} - pids:
         pids = pids | more
     return pids
@@ -113,14 +114,14 @@ def _marked(pids: Iterable[int], entries: set[bytes]) -> set[int]:
     return found
 
 
-def _table() -> dict[int, Process]:
+def _process_table() -> dict[int, ProcessInfo]:
     if not (PROC / "self/stat").exists():
         return _table_from_ps()
     pids = (int(entry.name) for entry in PROC.iterdir() if entry.name.isdigit())
     return {pid: process for pid in pids if (process := _read(pid))}
 
 
-def _read(pid: int) -> Process | None:
+def _read(pid: int) -> ProcessInfo | None:
     try:
         fields = (PROC / f"{pid}/stat").read_bytes().rpartition(b")")[2].split()
     except OSError:
@@ -128,10 +129,10 @@ def _read(pid: int) -> Process | None:
     if not fields or fields[0] in {b"Z", b"X"}:
         return None
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf("SC_CLK_TCK")
-    return Process(int(fields[1]), time.monotonic() - age)
+    return ProcessInfo(int(fields[1]), time.monotonic() - age)
 
 
-def _table_from_ps() -> dict[int, Process]:
+def _table_from_ps() -> dict[int, ProcessInfo]:
     listing = subprocess.run(["/bin/ps", "-A", "-o", "pid=,ppid=,stat="], capture_output=True, text=True, check=False)
     rows = (line.split() for line in listing.stdout.splitlines())
-    return {int(pid): Process(int(parent), None) for pid, parent, state in rows if not state.startswith("Z")}
+    return {int(pid): ProcessInfo(int(parent), None) for pid, parent, state in rows if not state.startswith("Z")}

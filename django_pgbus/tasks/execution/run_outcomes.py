@@ -15,7 +15,7 @@ from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Done:
-    """A transactional run, whose settlement was part of its own transaction."""
+    """A transactional job succeeded. Its own transaction settled it, so there is nothing left to write."""
 
     delivery: Delivery
     ran_for: float
@@ -23,7 +23,7 @@ class Done:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Superseded:
-    """A run whose delivery is no longer the newest: there is nothing to write."""
+    """The job lost its lease, and another worker may have claimed it. Nothing is written for this run."""
 
     delivery: Delivery
     ran_for: float
@@ -31,7 +31,7 @@ class Superseded:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HandBack:
-    """A run that was cancelled because its process stops: no attempt."""
+    """The run was cancelled by a shutdown or a discard request. It does not count as an attempt."""
 
     delivery: Delivery
     ran_for: float
@@ -41,16 +41,16 @@ Outcome = HandBack | Success | PutOff | GaveUp | Done | Superseded
 
 
 def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
-    """Return the outcome of a delivery that must not start: it waited in the buffer while something happened to it."""
-    if delivery.may_be_taken_over(time.monotonic()):  # This process may have stood still for longer than a lease.
+    """Return an outcome if the job lost its lease or was discarded while it waited to start, otherwise None."""
+    if delivery.may_be_taken_over(time.monotonic()):  # This process may have been suspended for longer than a lease.
         return Superseded(delivery=delivery, ran_for=0.0)
-    if delivery.discard:  # Given back, it is settled.
+    if delivery.discard:  # Requeuing a job with a discard request settles it as discarded.
         return HandBack(delivery=delivery, ran_for=0.0)
     return None
 
 
 def outcome_if_cancelled(call: Call) -> Superseded | HandBack | None:
-    """Return the outcome of a run that had to end for a reason that is not its own, and None for any other."""
+    """Return an outcome if a lost lease, a shutdown or a discard request cancelled the run, otherwise None."""
     if call.delivery.superseded:
         return Superseded(delivery=call.delivery, ran_for=time.monotonic() - call.began)
     if call.delivery.hand_back or call.delivery.discard:
@@ -61,27 +61,27 @@ def outcome_if_cancelled(call: Call) -> Superseded | HandBack | None:
 def outcome_of_failure(
     call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float
 ) -> PutOff | GaveUp:
-    """Return the outcome of a failed attempt: the next one after `delay` seconds, or none."""
-    delivery, ran_for, told = call.delivery, ended - call.began, json.dumps(entry)
+    """Return a retry after `delay` seconds, or a dead letter if `delay` is None. `entry` is the error to store."""
+    delivery, ran_for, error_json = call.delivery, ended - call.began, json.dumps(entry)
     if delay is None:
-        return GaveUp(delivery=delivery, reason=reason, error=told, ran_for=ran_for, ended=ended)
-    return PutOff(delivery=delivery, delay=delay, reason=reason, error=told, ran_for=ran_for, ended=ended)
+        return GaveUp(delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+    return PutOff(delivery=delivery, delay=delay, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
 
 
-def record_for_tracing(about: tracing.Running, outcome: Outcome) -> Outcome:
-    """Return the outcome of a run, having told whoever traces it."""
+def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
+    """Copy the outcome into the record that tracing hooks read, and return the outcome."""
     match outcome:
         case Success() | Done():
-            about.outcome = "succeeded"
+            trace.outcome = "succeeded"
         case Superseded():
-            about.outcome = "superseded"
+            trace.outcome = "superseded"
         case HandBack():
-            about.outcome = "handed_back"
+            trace.outcome = "handed_back"
         case GaveUp():
-            about.outcome = "dead"
+            trace.outcome = "dead"
         case PutOff():
-            about.outcome = "snoozed" if outcome.reason == "snoozed" else "failed"
+            trace.outcome = "snoozed" if outcome.reason == "snoozed" else "failed"
     if isinstance(outcome, (PutOff, GaveUp)) and outcome.error is not None:
         entry = json.loads(outcome.error)
-        about.exception, about.traceback = entry["exception"], entry["traceback"]
+        trace.exception, trace.traceback = entry["exception"], entry["traceback"]
     return outcome

@@ -1,8 +1,8 @@
 """
-What the code of this process says of a task or a handler: how it is called, and what is said of its run.
+Load a task or handler by its path, and adapt it to the executor.
 
-The executor knows the steps of a run, a `Runnable` what differs between the kinds: tasks here, handlers of events in
-`events/`, which puts its own loader beside that of the tasks.
+The executor runs every job through the same steps. A `Runnable` supplies the parts that differ between tasks, event
+handlers and stream handlers. Tasks are implemented here; `events` and `streams` register their loaders in `loaders`.
 """
 
 from __future__ import annotations
@@ -43,16 +43,16 @@ from django_pgbus.tasks.policy import Policy, policy_of
 @dataclass(slots=True)
 class Call:
     """
-    One run of a function: its arguments, and what is known of it.
+    The state of one call of a task or handler.
 
-    `subject` is a TaskResult, which is made when somebody asks `Runnable.subject_of`, or an Event or an Entry. `worker` is
-    who runs it, once its message could be read.
+    subject: the Event or Entry of a handler, or the TaskResult of a task, which `Runnable.subject_of` creates on demand.
+    worker: the id of the worker, set once the arguments have been decoded.
 
-    Its repr, which error trackers send with the frames of a traceback, holds no arguments.
+    The repr omits the arguments, because error trackers send the repr of local variables.
     """
 
     delivery: Delivery
-    runnable: Runnable | None  # None: it could not be loaded
+    runnable: Runnable | None  # None if the function could not be imported
     began: float
     args: Sequence[Any] = field(default=(), repr=False)
     kwargs: dict[str, Any] = field(default_factory=dict, repr=False)
@@ -61,62 +61,62 @@ class Call:
 
 
 class Runnable:
-    """What the code says of one path; the defaults say nothing, hide nothing and keep no return value."""
+    """A function that the executor can run. By default it sends no signals, masks nothing and stores no result."""
 
     func: Callable[..., Any]
     is_async: bool
     policy: Policy
 
     def for_topic(self, topic: str) -> Runnable:
-        """Return what runs the messages of this topic: one function may have a policy for each group of a stream."""
+        """Return the runnable for this topic. A stream handler may have different options in each consumer group."""
         return self
 
     def open(self, call: Call, worker: str) -> None:
-        """Read what the message carries into `call`; raises what is wrong with it."""
+        """Decode the job's payload into `call`. Raise if the payload is invalid."""
         raise NotImplementedError
 
     def subject_of(self, call: Call) -> Any:
-        """Return what is known of a run, None if its message could not be read."""
+        """Return the call's TaskResult, Event or Entry, or None if the payload could not be decoded."""
         return call.subject
 
     def positional(self, call: Call) -> Sequence[Any]:
-        """Return the positional arguments as the function takes them."""
+        """Return the positional arguments to call the function with."""
         return call.args
 
     def enter(self, call: Call) -> None:
-        """Prepare the context of the run."""
+        """Set the context variables that the function can read."""
 
     def begins(self, call: Call) -> None:
-        """Say that it begins."""
+        """Send the signals for the start of the call."""
 
     async def abegins(self, call: Call) -> None:
-        """Say that it begins, from the event loop."""
+        """Send the signals for the start of the call, from the event loop."""
 
     def encoded(self, value: Any) -> str:
-        """Return the return value as it is stored: nothing of it. Raises InvalidPayloadType."""
+        """Return the JSON to store as the result: by default null. Raises InvalidPayloadType for unfinished work."""
         _require_finished(value)
         return "null"
 
     def succeeds(self, call: Call, value: Any) -> None:
-        """Say that it has succeeded."""
+        """Send the signals for a successful call."""
 
     async def asucceeds(self, call: Call, value: Any) -> None:
-        """Say that it has succeeded, from the event loop."""
+        """Send the signals for a successful call, from the event loop."""
 
     def remember(self, call: Call, exception: str, text: str) -> None:
-        """Add a failure to what is known of it: the path of the exception and its traceback."""
+        """Record a failure on the call's subject. `exception` is the class path and `text` the traceback."""
 
     def gives_up(self, call: Call) -> bool:
-        """Announce the final failure, which is in sys.exc_info(). Return whether Django was asked to log it."""
+        """Send the signals for the final failure, which is in sys.exc_info(). Return whether Django logs it."""
         return False
 
     def scrubbed(self, text: str, call: Call) -> str:
-        """Return a text, such as a traceback, without what nobody may read."""
+        """Return `text`, such as a traceback, with the call's sensitive values masked."""
         return text
 
 
 class RunnableTask(Runnable):
-    """A task, with Django's signals, its result and its sensitive arguments."""
+    """Runs a task: sends Django's task signals, stores the return value and masks sensitive arguments."""
 
     def __init__(self, task: AnyTask) -> None:
         self.task = task
@@ -131,7 +131,7 @@ class RunnableTask(Runnable):
         call.worker = worker
 
     def subject_of(self, call: Call) -> Any:
-        """Return the result that Django's contract asks for; most runs end without anybody having asked."""
+        """Return the job's TaskResult. It is created on first use, because most runs never need it."""
         if call.subject is None and call.worker is not None:
             delivery = call.delivery
             call.subject = running_result.running(
@@ -149,27 +149,27 @@ class RunnableTask(Runnable):
         return call.subject
 
     def positional(self, call: Call) -> Sequence[Any]:
-        """Return the arguments, with the context before them if the task takes one."""
+        """Return the positional arguments, preceded by a TaskContext if the task takes one."""
         if self.task.takes_context:
             return (TaskContext(task_result=cast(AnyTaskResult, self.subject_of(call))), *call.args)
         return call.args
 
     def enter(self, call: Call) -> None:
-        """Make the job known to functions such as current_slot()."""
+        """Set `current_job`, which functions such as current_slot() read."""
         current_job.set(call.delivery)
 
     def begins(self, call: Call) -> None:
-        """Send Django's signal."""
+        """Send Django's `task_started` signal."""
         if is_heard(task_started, logging.INFO):
             task_started.send_robust(self._sender, task_result=self.subject_of(call))
 
     async def abegins(self, call: Call) -> None:
-        """Send Django's signal."""
+        """Send Django's `task_started` signal."""
         if is_heard(task_started, logging.INFO):
             await _asend(task_started, self._sender, self.subject_of(call))
 
     def encoded(self, value: Any) -> str:
-        """Return what the result will hold."""
+        """Return the return value as JSON. Raises InvalidPayload if the database could not store it."""
         try:
             text = payload.encode_result(value)
         except InvalidPayload:
@@ -183,41 +183,41 @@ class RunnableTask(Runnable):
         return text
 
     def succeeds(self, call: Call, value: Any) -> None:
-        """Send Django's signal."""
+        """Send Django's `task_finished` signal."""
         if call.subject is not None or is_heard(task_finished, logging.INFO):
             task_finished.send_robust(self._sender, task_result=self._finished(call, value))
 
     async def asucceeds(self, call: Call, value: Any) -> None:
-        """Send Django's signal."""
+        """Send Django's `task_finished` signal."""
         if call.subject is not None or is_heard(task_finished, logging.INFO):
             await _asend(task_finished, self._sender, self._finished(call, value))
 
     def remember(self, call: Call, exception: str, text: str) -> None:
-        """Add it to the errors of the result."""
+        """Append the failure to `TaskResult.errors`."""
         if (result := self.subject_of(call)) is not None:
             result.errors.append(TaskError(exception_class_path=exception, traceback=text))
 
     def gives_up(self, call: Call) -> bool:
-        """Send Django's signal; its log line reads sys.exc_info()."""
+        """Send Django's `task_finished` signal. Django's receiver logs the exception in sys.exc_info()."""
         if (result := self.subject_of(call)) is None:
             return False
-        _mark(result, TaskResultStatus.FAILED, None)
+        _set_finished(result, TaskResultStatus.FAILED, None)
         task_finished.send_robust(self._sender, task_result=result)
         return True
 
     def scrubbed(self, text: str, call: Call) -> str:
-        """Return it without the values of sensitive arguments."""
+        """Return `text` with the values of the task's sensitive arguments masked."""
         return scrubbed(text, self.task, call.args, call.kwargs)
 
     def _finished(self, call: Call, value: Any) -> Any:
-        """Return the result as that of a run that succeeded; a task may have kept the one it was given."""
+        """Mark the TaskResult as successful and return it. It is updated in place, as the task may hold it."""
         result = self.subject_of(call)
-        _mark(result, TaskResultStatus.SUCCESSFUL, value)
+        _set_finished(result, TaskResultStatus.SUCCESSFUL, value)
         return result
 
 
 def _require_finished(value: Any) -> None:
-    """Raise InvalidPayloadType if a function returned its work instead of doing it."""
+    """Raise InvalidPayloadType if a function returned an awaitable or a generator, whose code has not run."""
     if inspect.iscoroutine(value):
         value.close()
     if inspect.isawaitable(value):
@@ -230,7 +230,7 @@ def _require_finished(value: Any) -> None:
         )
 
 
-def _mark(result: Any, status: Any, value: Any) -> None:
+def _set_finished(result: Any, status: Any, value: Any) -> None:
     if status == TaskResultStatus.SUCCESSFUL:
         object.__setattr__(result, "_return_value", value)
     object.__setattr__(result, "status", status)
@@ -238,14 +238,14 @@ def _mark(result: Any, status: Any, value: Any) -> None:
 
 
 async def _asend(signal: Signal, sender: type, result: Any) -> None:
-    """Send from the event loop; receivers that may use the database get a thread, Django's log line needs none."""
+    """Send a signal from the event loop. Project receivers may use the database, so they run in a thread."""
     if only_django_listens(signal):
         signal.send_robust(sender, task_result=result)
     else:
         await signal.asend_robust(sender, task_result=result)
 
 
-# --- by their paths -----------------------------------------------------------------------------------
+# --- loading by path ------------------------------------------------------------------------------
 
 Loader = Callable[[str], Runnable]
 
@@ -261,7 +261,7 @@ def _no_entries(path: str) -> Runnable:
 
 
 class _Loaders:
-    """How tasks, handlers of events and handlers of streams are found by their paths."""
+    """For each kind of job, the function that turns a dotted path into a `Runnable`."""
 
     task: Loader = staticmethod(lambda path: RunnableTask(find_task(path)))
     handler: Loader = staticmethod(_no_handlers)
@@ -272,14 +272,14 @@ loaders: Final = _Loaders()
 
 
 def kind_of(topic: str | None) -> str:
-    """Return what a message with this topic is: a "task", an event for a "handler", or an "entry" of a stream."""
+    """Return the kind of job that has this topic: "task", "handler" (an event) or "entry" (a stream entry)."""
     if topic is None:
         return "task"
-    return "entry" if "/" in topic else "handler"  # STREAM/GROUP; no topic of an event has a slash
+    return "entry" if "/" in topic else "handler"  # Entries use STREAM/GROUP; event topics have no slash.
 
 
 def known(delivery: Delivery) -> Runnable | None:
-    """Return what is to be run if it has been loaded here before."""
+    """Return the job's runnable if this process has already loaded it, otherwise None."""
     if delivery.topic is None:
         return _loaded["task"].get(delivery.task)
     found = _loaded[kind_of(delivery.topic)].get(delivery.task)
@@ -287,7 +287,7 @@ def known(delivery: Delivery) -> Runnable | None:
 
 
 def load(delivery: Delivery) -> Runnable:
-    """Return what is to be run; raises what importing it raises, anew each time."""
+    """Return the job's runnable, importing it if necessary. A failed import raises, and is tried again next time."""
     if found := known(delivery):
         return found
     found = load_path(delivery.task, kind_of(delivery.topic))
@@ -295,21 +295,21 @@ def load(delivery: Delivery) -> Runnable:
 
 
 def load_path(path: str, kind: str) -> Runnable:
-    """Return what is run under this path as a message of this kind, loaded now; raises what importing it raises."""
+    """Import and cache the runnable of this kind at a dotted path. Import errors propagate."""
     loader: Loader = getattr(loaders, kind)
     runnable = _loaded[kind][path] = loader(path)
     return runnable
 
 
 def forget() -> None:
-    """Load everything anew: what was declared may have changed (settings, tests)."""
+    """Clear the cache of runnables, because settings or declarations have changed."""
     for paths in _loaded.values():
         paths.clear()
 
 
-def _forget(*, setting: str, **kwargs: Any) -> None:
+def _on_setting_changed(*, setting: str, **kwargs: Any) -> None:
     if setting in {"TASKS", "PGBUS"}:
         forget()
 
 
-setting_changed.connect(_forget, dispatch_uid="pgbus.runnable")
+setting_changed.connect(_on_setting_changed, dispatch_uid="pgbus.runnable")

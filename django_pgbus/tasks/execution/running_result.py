@@ -1,4 +1,4 @@
-"""The `TaskResult` of a run, as Django's contract asks for it."""
+"""Build the `TaskResult` of a running job, including its earlier failures."""
 
 from __future__ import annotations
 
@@ -13,41 +13,41 @@ from django_pgbus.tasks.masking import MaskedTaskResult
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """The failed attempts that a message carries; the oldest are dropped beyond ten."""
+    """The failed attempts that are stored with a job. Only the latest ten are kept."""
 
     entries: list[dict[str, Any]] = field(default_factory=list)
 
     @property
     def first_started_at(self) -> datetime | None:
-        """Return when the oldest remembered attempt began."""
-        return _moment(self.entries[0].get("started_at")) if self.entries else None
+        """Return when the oldest stored attempt began."""
+        return _parse_timestamp(self.entries[0].get("started_at")) if self.entries else None
 
     @property
     def last_started_at(self) -> datetime | None:
         """Return when the latest failed attempt began."""
-        return _moment(self.entries[-1].get("started_at")) if self.entries else None
+        return _parse_timestamp(self.entries[-1].get("started_at")) if self.entries else None
 
     @property
     def errors(self) -> list[TaskError]:
-        """Return the failures as Django shows them."""
+        """Return the failures as Django's `TaskError` objects."""
         return [
             TaskError(exception_class_path=str(e.get("exception") or ""), traceback=str(e.get("traceback") or ""))
             for e in self.entries
         ]
 
     def workers(self, attempts: int) -> list[str]:
-        """Return the workers of the attempts so far, one for each; empty where it is no longer known."""
+        """Return one worker id per attempt, with an empty string for attempts that are no longer stored."""
         known = [str(entry.get("worker") or "") for entry in self.entries][-attempts:] if attempts > 0 else []
         return [""] * (attempts - len(known)) + known
 
 
 def history(errors: str | None) -> History:
-    """Return the history stored with a message. What this release does not understand is left out."""
+    """Parse a job's `errors` column. Entries in an unknown format are skipped."""
     entries = json.loads(errors) if errors else None
     return History([entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else [])
 
 
-def _moment(text: Any) -> datetime | None:
+def _parse_timestamp(text: Any) -> datetime | None:
     try:
         return datetime.fromisoformat(text)
     except (TypeError, ValueError):
@@ -67,7 +67,7 @@ def running(
     attempts: int,
     worker: str,
 ) -> AnyTaskResult:
-    """Return the result of an attempt that begins now; `attempts` counts it."""
+    """Return the TaskResult for an attempt that starts now. `attempts` includes this attempt."""
     past = history(errors)
     return MaskedTaskResult(
         task=task,

@@ -1,8 +1,8 @@
 """
-The scope of a job: the programs, statements and helper threads that it started, so that they can be stopped with it.
+Track the subprocesses, SQL statements and helper threads that a job started, so that they can be stopped with the job.
 
-`worker/isolation/interception.py` fills the scopes. A sync job gets one only when it first needs it. Outside a worker there are
-no scopes, and the functions of this module do nothing.
+`worker/isolation/interception.py` records them in the job's `Scope`. A sync job gets a scope only when it first needs
+one. Outside a worker there are no scopes, and the functions of this module do nothing.
 """
 
 from __future__ import annotations
@@ -23,78 +23,79 @@ from django_pgbus.tasks.execution import programs
 
 T = TypeVar("T")
 
-POLL: Final = 0.01  # seconds
-MOST_PROGRAMS: Final = 10_000  # remembered per job and per process; beyond that the oldest are forgotten
+POLL_SECONDS: Final = 0.01
+MAX_PROGRAMS: Final = 10_000  # remembered per job and per process; beyond that the oldest are forgotten
 
-_owners: Final[dict[int, object]] = {}  # for each recently started program, the `programs` of its scope
+# Maps the pid of each recent subprocess to the `programs` dict of the scope that started it.
+_owners: Final[dict[int, object]] = {}
 
 
 class Scope:
-    """What one run of a task or handler has started."""
+    """The subprocesses, SQL statements, threads and connections that one run of a task or handler has started."""
 
     def __init__(self, thread: threading.Thread | None = None) -> None:
         """`thread` is the thread that runs a sync job."""
-        self.threads = {thread: time.monotonic()} if thread else {}  # those that work for the job, and since when
+        self.threads = {thread: time.monotonic()} if thread else {}  # the job's threads, and when each joined it
         self.programs: dict[int, float] = {}
-        self.statements: dict[Any, object] = {}  # by session, a token for the statement that is being waited for
+        self.statements: dict[Any, object] = {}  # a token for the running statement of each database session
         self.cancelling = threading.Lock()  # held during a cancel request, which must not hit a later statement
         self.set_aside: dict[threading.Thread, dict[str, Any]] = {}  # see worker/isolation/helper_threads.py
         self.connections: list[Any] = []  # opened in an event loop
         self.tenants: dict[str, Any] = {}
         self.stoppable = False
         self.stopped = False
-        self.finished = False  # it was stopped, and its function has returned
+        self.finished = False  # the job was stopped, and its function has returned
         self.closed = False
         self._mark: str | None = None
         self._earlier_marks: list[str] = []
         self._stoppers: list[threading.Thread] = []
 
     def mark(self) -> str:
-        """Return the value of `programs.MARK` for a program that starts now."""
+        """Return the value of the environment variable `programs.MARK` for a subprocess that starts now."""
         self._mark = self._mark or uuid.uuid4().hex
         return self._mark
 
     def add_program(self, pid: int) -> None:
-        """Record a program that the job has started."""
+        """Record a subprocess that the job has started."""
         self.programs[pid] = time.monotonic()
         _owners.pop(pid, None)
         _owners[pid] = self.programs
         for record in (self.programs, _owners):
-            if len(record) > MOST_PROGRAMS:
-                for oldest in list(record)[: MOST_PROGRAMS // 10]:
+            if len(record) > MAX_PROGRAMS:
+                for oldest in list(record)[: MAX_PROGRAMS // 10]:
                     record.pop(oldest, None)
 
     def stop(self) -> None:
-        """Begin to end the programs and statements that run now. The job's clean-up code may start new ones."""
+        """Start terminating the job's current subprocesses and statements. Its cleanup code may still start new ones."""
         if not self.stopped:
-            self._end_what_runs()
+            self._terminate_running()
 
     def finish(self) -> None:
-        """If the job was stopped, end what it has started since then too, and wait until everything has ended."""
+        """If the job was stopped, also terminate what its cleanup code started, and wait until everything has ended."""
         if self.stopped and not self.finished:
             self.finished = True
-            self._end_what_runs()
+            self._terminate_running()
             for stopper in self._stoppers:
                 stopper.join()
 
     async def afinish(self) -> None:
-        """Do what `finish` does without blocking the event loop. Cancelling does not cut it short."""
+        """Do the same as `finish` without blocking the event loop. Cancellation does not interrupt the wait."""
         if self.stopped:
             self.finished = True
-            self._end_what_runs()
+            self._terminate_running()
             while any(stopper.is_alive() for stopper in self._stoppers):
                 with contextlib.suppress(asyncio.CancelledError):
-                    await asyncio.sleep(POLL)
+                    await asyncio.sleep(POLL_SECONDS)
 
-    def _end_what_runs(self) -> None:
-        # Copied before any system call lets the job's thread go on to its clean-up code.
+    def _terminate_running(self) -> None:
+        # Copy these first: a system call releases the GIL, and the job's thread could then start its cleanup code.
         statements, known, now = self.statements.copy(), self.programs.copy(), time.monotonic()
         self.stopped = True
         if self._mark is not None:
             self._earlier_marks.append(self._mark)
             self._mark = None
         marks = self._earlier_marks.copy()
-        for thread, since in self.threads.copy().items():  # os.system(), os.fork() and C libraries
+        for thread, since in self.threads.copy().items():  # Find children started by os.system(), os.fork() or C code.
             known |= {pid: now for pid in programs.children_of(thread.native_id, since) if pid not in _owners}
         known = {pid: at for pid, at in known.items() if _owners.get(pid, self.programs) is self.programs}
         if statements:
@@ -128,19 +129,19 @@ class Scope:
                         cancelling.cancel(session)
             if now >= again:
                 again = time.monotonic() + cancelling.CANCEL_AGAIN
-            time.sleep(POLL)
+            time.sleep(POLL_SECONDS)
 
 
-class _Here(threading.local):
-    """What this thread works for."""
+class _ThreadState(threading.local):
+    """Per-thread state: the job, if any, that this thread is working for."""
 
     runs_jobs = False
     scope: Scope | None = None
     before_stop = False  # This thread runs a call that was submitted to an executor before its job was stopped.
-    context = Context()  # Each job of this thread runs in a copy.
+    context = Context()  # Each job of this thread runs in a copy of this context.
 
 
-here: Final = _Here()
+here: Final = _ThreadState()
 of_async_job: Final[ContextVar[Scope | None]] = ContextVar("pgbus_scope", default=None)
 
 
@@ -158,20 +159,24 @@ def fresh_context() -> Context:
 
 
 def stop() -> None:
-    """Stop the programs and statements of the calling job."""
+    """Stop the subprocesses and SQL statements of the calling job."""
     if (scope := current()) is not None:
         scope.stop()
 
 
 def finish() -> None:
-    """If the job of this thread was stopped, wait until its programs and statements have ended."""
+    """If this thread's job was stopped, wait until its subprocesses and SQL statements have ended."""
     if (scope := here.scope) is not None:
         scope.finish()
 
 
 @contextlib.asynccontextmanager
 async def stoppable(seconds: float | None) -> AsyncIterator[None]:
-    """Stop what the async job inside has started after `seconds`. If it was stopped, wait at the end for all of that."""
+    """
+    Stop the subprocesses and SQL statements of an async job after `seconds`.
+
+    If the job was stopped, leaving the block waits until they have ended.
+    """
     if (scope := current()) is None:
         yield
         return
@@ -187,7 +192,7 @@ async def stoppable(seconds: float | None) -> AsyncIterator[None]:
 
 
 def outside_job(call: Callable[[], T]) -> T:
-    """Return what `call` returns. The threads that it starts belong to no job."""
+    """Run `call` and return its result. Threads that it starts do not belong to any job."""
     before, token = (here.scope, here.runs_jobs), of_async_job.set(None)
     try:
         _leave_job()
@@ -198,14 +203,14 @@ def outside_job(call: Callable[[], T]) -> T:
 
 
 def of_process() -> Scope:
-    """Return a scope for what all jobs share. It is closed from the start, and nothing stops it."""
+    """Return a scope for resources that all jobs share. It is already closed and is never stopped."""
     scope = Scope()
     scope.closed = True
     return scope
 
 
 def for_process(call: Callable[[], T]) -> T:
-    """Return what `call` returns. No job adopts the programs that it starts, although they are this thread's children."""
+    """Run `call` and return its result. Subprocesses that it starts are not stopped with this thread's job."""
 
     def run() -> T:
         here.scope = of_process()

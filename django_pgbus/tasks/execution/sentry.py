@@ -19,7 +19,7 @@ LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks"})
 
 @contextlib.contextmanager
 def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iterator[None]:
-    """Let the log lines of the block make at most one event, and send `error` afterwards if they made none."""
+    """Make sure that Sentry gets exactly one event for `error`, whether or not the block logs it."""
     sdk: Any = sys.modules.get("sentry_sdk")
     if error is None or not hasattr(sdk, "new_scope") or not sdk.get_client().is_active():
         yield
@@ -32,7 +32,7 @@ def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iter
             is_first, reported = not reported, True
             return event if is_first else None
         record = hint.get("log_record")
-        # Our lines without an exception repeat the failure. Those with another exception report a second one.
+        # Drop our own log lines without an exception: they repeat this failure. Keep those about another exception.
         return None if record is not None and record.name in LOGGERS and not record.exc_info else event
 
     with sdk.new_scope() as scope:
@@ -44,7 +44,7 @@ def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iter
 
 
 def about_job(delivery: Delivery) -> dict[str, Any]:
-    """Return what an event says about a job."""
+    """Return the details of a job that are attached to its Sentry event."""
     return {"task": delivery.task, "id": delivery.id, "queue": delivery.queue, "attempt": delivery.attempts}
 
 

@@ -1,7 +1,8 @@
 """
-The calls that an async run has given to a thread with `sync_to_async`.
+Track the `sync_to_async` calls of an async job.
 
-Cancelling the run does not end them, and until they have ended it has not stopped running (semantics 8.2, 8.5).
+Cancelling the job does not stop the threads that run these calls. The job keeps its lease and its concurrency slot until
+the calls end, so that they cannot overlap with a retry.
 """
 
 from __future__ import annotations
@@ -16,11 +17,11 @@ _calls: Final[ContextVar[set[Future[Any]] | None]] = ContextVar("pgbus_sync_call
 
 
 def track(loop: asyncio.AbstractEventLoop) -> None:
-    """Let a loop note these calls; neither asyncio nor asgiref tells whose they are."""
+    """Patch `loop` to record each call under the job that made it. Neither asyncio nor asgiref keeps that link."""
     untracked = loop.run_in_executor
 
     def run_in_executor(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        # The loop's own threads also look up names of hosts: one that hangs is no reason to end a process.
+        # Skip the loop's default executor. It also does DNS lookups, and a hanging lookup must not end the process.
         if executor is None or (calls := _calls.get()) is None:
             return untracked(executor, func, *args)
         call = executor.submit(func, *args)
@@ -32,13 +33,13 @@ def track(loop: asyncio.AbstractEventLoop) -> None:
 
 
 def noted() -> set[Future[Any]]:
-    """Return the set that from now on holds those calls of this context that have not ended."""
+    """Start recording the calls made in this context, and return the live set of unfinished calls."""
     calls: set[Future[Any]] = set()
     _calls.set(calls)
     return calls
 
 
 async def ended(calls: Iterable[Future[Any]]) -> None:
-    """Return when those that run have ended, however; those that have not begun may be behind another run's."""
+    """Wait for the calls that are running, ignoring their errors. Unstarted calls may be queued behind another job's."""
     running = [asyncio.wrap_future(call) for call in list(calls) if call.running()]
     await asyncio.gather(*running, return_exceptions=True)

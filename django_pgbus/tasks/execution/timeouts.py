@@ -1,9 +1,9 @@
 """
-Ending sync runs that outlive their timeout or are superseded: an exception raised in their thread.
+Stop a sync job that exceeds its timeout or loses its lease, by raising an exception in its thread.
 
-Python delivers it at the next bytecode of that thread, so a long C call is not interrupted; past the hard limit
-the process has to go (semantics 8.5). The hard limits are also published, because a C call that holds the GIL stops
-the thread that enforces them.
+Python raises the exception at the thread's next bytecode, so a long C call is not interrupted. A job that is still running
+at its hard limit (the timeout plus `HARD_MARGIN`) can only be stopped by ending the process. The hard limits are also
+published to the supervisor, because a C call that holds the GIL blocks the thread that enforces them.
 """
 
 from __future__ import annotations
@@ -19,24 +19,24 @@ from typing import Final, Protocol
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.tasks.execution import scope
 
-HARD_MARGIN: Final = 10.0  # seconds between the soft limit and the end of the process
-EXIT_TIME: Final = 10.0  # seconds that a process has to exit by itself after it has found a stuck run
+HARD_MARGIN: Final = 10.0  # seconds between a job's timeout and its hard limit
+EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it finds a stuck job
 
 
 class Held(Protocol):
-    """What is held by a lease: a delivery, or a range of a stream."""
+    """Work that is protected by a lease: a job, or a range of stream entries."""
 
     superseded: bool
 
 
 class Limits(Protocol):
-    """Where the supervisor reads the hard limits; see `worker/ipc/vitals.py`."""
+    """The shared memory from which the supervisor reads the hard limits; see `worker/ipc/vitals.py`."""
 
     def publish(self, key: object, held: object, due_at: float) -> None:
         """Write the hard limit of a run that begins in this thread."""
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move a hard limit."""
+        """Move a hard limit to a later time."""
 
     def withdraw(self, key: object) -> None:
         """Remove a hard limit."""
@@ -54,15 +54,15 @@ class _Timed:
 @dataclass(slots=True)
 class _Armed(_Timed):
     raised: bool = False
-    started: scope.Scope | None = field(default_factory=scope.current)  # its programs and statements
+    started: scope.Scope | None = field(default_factory=scope.current)  # the job's subprocesses and statements
 
 
 class Watch:
     """
-    Which threads may be interrupted, and when; raises only between `arm` and `disarm`.
+    Tracks the deadlines of running jobs, and interrupts a job's thread between `arm` and `disarm`.
 
-    Coroutines are cancelled by their own loop. Here they are only `awaited`: one that swallows it, or a loop that is
-    blocked, is as stuck as a thread that does not stop.
+    A coroutine is cancelled by its event loop instead, and `awaiting` only enforces its hard limit. That catches a
+    coroutine that ignores the cancellation or blocks the loop.
     """
 
     def __init__(self, limits: Limits | None = None) -> None:
@@ -72,34 +72,34 @@ class Watch:
         self._awaited: dict[Held, _Timed] = {}
 
     def arm(self, held: Held, timeout: float | None = None) -> None:
-        """Let this thread be interrupted: after `timeout` seconds, or when what it works on is superseded."""
+        """Allow this thread to be interrupted after `timeout` seconds, or when `held` loses its lease."""
         deadline = time.monotonic() + timeout if timeout is not None else float("inf")
-        me, hard_limit = threading.get_ident(), deadline + HARD_MARGIN
+        thread_id, hard_limit = threading.get_ident(), deadline + HARD_MARGIN
         with self._lock:
             if timeout is not None and self._limits is not None:
-                self._limits.publish(me, held, hard_limit)
-            self._armed[me] = _Armed(held, deadline, hard_limit)
+                self._limits.publish(thread_id, held, hard_limit)
+            self._armed[thread_id] = _Armed(held, deadline, hard_limit)
 
     def disarm(self) -> None:
-        """Let this thread alone again; one raised at the last moment may still come out of this call."""
-        me = threading.get_ident()
+        """Stop watching this thread. An interrupt that was already on its way may still be raised from this call."""
+        thread_id = threading.get_ident()
         pending: BaseException | None = None
-        while me in self._armed:
+        while thread_id in self._armed:
             try:
                 with self._lock:
                     if self._limits is not None:
-                        self._limits.withdraw(me)
-                    self._armed.pop(me, None)
+                        self._limits.withdraw(thread_id)
+                    self._armed.pop(thread_id, None)
             except (TaskTimeout, TaskSuperseded) as error:
                 pending = error
-        _raise_in(me, None)
+        _raise_in(thread_id, None)
         scope.finish()
         if pending is not None:
             raise pending
 
     @contextlib.contextmanager
     def awaiting(self, held: Held, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:
-        """Count a block in which nothing is raised as stuck past its hard limit; `armed` is told of that limit."""
+        """Enforce the hard limit on a block without interrupting it. `armed` is called once the limit is set."""
         if timeout is None:
             yield
             return
@@ -118,7 +118,7 @@ class Watch:
                 self._awaited.pop(held, None)
 
     def reprieve(self, now: float) -> None:
-        """Give each overdue run its full margin from now, once: the process stood still, so no run could react."""
+        """Restart the margin of each overdue job, once. Call this after the process was suspended and no job could react."""
         with self._lock:
             for key, run in self._timed():
                 if run.deadline <= now and not (run.reprieved or run.stuck):
@@ -126,7 +126,7 @@ class Watch:
                     self._postpone(key, run.hard_limit)
 
     def interrupt(self, now: float) -> list[Held]:
-        """Raise in the threads whose time has come, and return what is past its hard limit."""
+        """Interrupt the threads whose jobs timed out or lost their lease. Return the jobs past their hard limit."""
         with self._lock:
             stuck = []
             for key, run in self._timed():
@@ -134,7 +134,7 @@ class Watch:
                     stuck.append(run.held)
                     if not run.stuck:
                         run.stuck = True
-                        self._postpone(key, now + EXIT_TIME)
+                        self._postpone(key, now + EXIT_SECONDS)
             for thread, armed in self._armed.items():
                 if armed.stuck:
                     continue
@@ -145,11 +145,12 @@ class Watch:
                     armed.raised = True
                     _raise_in(thread, TaskSuperseded)
                 if armed.raised and armed.started is not None:
-                    armed.started.stop()  # After raising: a job whose program is killed must not go on as if it had ended.
+                    # Stop subprocesses after raising, or the job could take a killed subprocess for a finished one.
+                    armed.started.stop()
         return stuck
 
     def next_deadline(self) -> float:
-        """Return the monotonic time at which `interrupt` has something to do."""
+        """Return the monotonic time at which `interrupt` must next be called."""
         with self._lock:
             soft = (a.hard_limit if a.raised else a.deadline for a in self._armed.values())
             return min([*soft, *(run.hard_limit for run in self._awaited.values())], default=float("inf"))

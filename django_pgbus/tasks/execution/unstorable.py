@@ -22,7 +22,7 @@ def is_temporary(error: BaseException) -> bool:
 
 def is_refusal(error: BaseException) -> bool:
     """Return whether the database rejected the values of a statement."""
-    # 22 invalid data, 23 a constraint, 54 a size limit, P0 a trigger
+    # SQLSTATE classes: 22 invalid data, 23 constraint violation, 54 size limit, P0 raised by a trigger.
     return (sqlstate(error) or "").startswith(("22", "23", "54", "P0"))
 
 
@@ -43,9 +43,9 @@ def refused_result(error: BaseException) -> InvalidPayload:
 
 def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutOff | GaveUp:
     """
-    Return what to write instead of an outcome that the database refused with `error`.
+    Return the outcome to write after the database rejected `outcome` with `error`.
 
-    A success becomes a dead letter. A failure stays what it was, without its traceback.
+    A success becomes a dead letter. A retry or a dead letter is kept, but without its traceback.
     """
     delivery = outcome.delivery
     if isinstance(outcome, Success):
@@ -65,7 +65,7 @@ def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutO
 
 
 def _reason(error: BaseException) -> str:
-    """Return the database's primary message. Its DETAIL and CONTEXT quote the row, arguments included."""
+    """Return only the database's primary message, because DETAIL and CONTEXT can quote the job's arguments."""
     primary = getattr(getattr(error.__cause__ or error, "diag", None), "message_primary", None)
     return f"{sqlstate(error)}: {primary[:300]}" if primary else path_of(error)
 

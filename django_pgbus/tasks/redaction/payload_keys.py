@@ -1,4 +1,4 @@
-"""Keys of a payload whose values nobody may read, at whatever depth they stand."""
+"""Find and mask the values of sensitive keys in an event or stream payload, at any depth."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django_pgbus.tasks.redaction.secret_keys import masked_key
 
 
 def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
-    """Return the values of sensitive keys, at whatever depth they stand."""
+    """Return the values of the keys listed in `names`, at any depth of `body`."""
     if not names:
         return []
     match body:
@@ -23,7 +23,7 @@ def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
 
 
 def masked_entry_key(key: str, payload: str | None, names: tuple[str, ...]) -> str:
-    """Return the ordering key of a stream entry without its sensitive values; without the payload, mask all of it."""
+    """Return a stream entry's ordering key with sensitive values masked. Without the payload, mask the whole key."""
     if not (key and names):
         return key
     try:
@@ -33,7 +33,7 @@ def masked_entry_key(key: str, payload: str | None, names: tuple[str, ...]) -> s
 
 
 def masked(body: Any, names: tuple[str, ...]) -> Any:
-    """Return the payload as people may see it: the values of sensitive keys are masked, at whatever depth they stand."""
+    """Return a copy of the payload in which the values of the keys listed in `names` are masked, at any depth."""
     match body:
         case dict():
             return {key: MASK if key in names else masked(value, names) for key, value in body.items()}

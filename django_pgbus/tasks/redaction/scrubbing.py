@@ -1,5 +1,5 @@
 """
-Remove secrets from a text, such as a traceback, in time proportional to the size of both.
+Mask secrets in a string, such as a traceback, in linear time.
 
 A secret is found verbatim, escaped (repr, JSON, HTML, SQL) and encoded (URL, Base64, hexadecimal). A long secret is also
 found in fragments, because exceptions often quote only the beginning of a value.
@@ -18,9 +18,9 @@ from urllib.parse import quote, unquote, unquote_plus
 
 MASK: Final = "********"
 
-SHORTEST_SECRET: Final = 4  # Shorter strings would be replaced inside unrelated words.
-_SHORTEST_LINE: Final = 12  # of a multi-line secret, to be masked on its own
-_PIECE: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
+MIN_SECRET_LENGTH: Final = 4  # Shorter strings would be replaced inside unrelated words.
+_MIN_LINE_LENGTH: Final = 12  # Lines of a multi-line secret that are this long are also masked separately.
+_PIECE_LENGTH: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
 _URL_LAYERS: Final = 2  # a URL inside a query string is encoded twice
 
 _NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")
@@ -30,14 +30,14 @@ _HEX: Final = re.compile(r"[0-9A-Fa-f]{8,}")
 
 
 class Scrubber:
-    """A function that masks the strings and numbers inside `secrets` (JSON values) in any number of texts."""
+    """A reusable function that masks every string and number found in `secrets`, which are JSON values."""
 
     def __init__(self, secrets: Iterable[Any]) -> None:
-        self._pieces: dict[str, tuple[str, int]] = {}  # piece: (the secret it is from, its offset there)
-        self._lengths: dict[str, set[int]] = {}  # first characters: the lengths of the pieces that begin so
+        self._pieces: dict[str, tuple[str, int]] = {}  # maps a piece to its secret and its offset in that secret
+        self._lengths: dict[str, set[int]] = {}  # maps a prefix to the lengths of the pieces that start with it
         for secret in dict.fromkeys(strings_in(list(secrets))):
             for form in _forms(secret):
-                if len(form) >= SHORTEST_SECRET:
+                if len(form) >= MIN_SECRET_LENGTH:
                     self._index(form)
 
     def __call__(self, text: str) -> str:
@@ -48,30 +48,33 @@ class Scrubber:
         return self._mask_binary(text)
 
     def _index(self, form: str) -> None:
-        last = max(0, len(form) - _PIECE)
-        for offset in (*range(0, last, _PIECE), last):
-            piece = form[offset : offset + _PIECE]
+        last = max(0, len(form) - _PIECE_LENGTH)
+        for offset in (*range(0, last, _PIECE_LENGTH), last):
+            piece = form[offset : offset + _PIECE_LENGTH]
             self._pieces.setdefault(piece, (form, offset))
-            self._lengths.setdefault(piece[:SHORTEST_SECRET], set()).add(len(piece))
+            self._lengths.setdefault(piece[:MIN_SECRET_LENGTH], set()).add(len(piece))
 
     def _spans(self, text: str) -> Iterator[tuple[int, int]]:
-        """Yield (start, end) of the secrets and fragments in a text; they may overlap."""
+        """Yield (start, end) for each secret or fragment in `text`. The spans may overlap."""
         lengths, pieces = self._lengths, self._pieces
         resume = 0
-        for at in (at for at in range(len(text)) if text[at : at + SHORTEST_SECRET] in lengths):
+        for at in (at for at in range(len(text)) if text[at : at + MIN_SECRET_LENGTH] in lengths):
             if at < resume:
                 continue
-            candidates = (text[at : at + length] for length in lengths[text[at : at + SHORTEST_SECRET]])
+            candidates = (text[at : at + length] for length in lengths[text[at : at + MIN_SECRET_LENGTH]])
             piece = max((one for one in candidates if one in pieces), key=len, default="")
             if not piece:
                 continue
             form, offset = pieces[piece]
             start, end = at, at + len(piece)
-            if len(form) > _PIECE:  # A fragment may begin and end in the middle of the neighbouring pieces.
-                before = text[max(0, at - _PIECE) : at][::-1], form[max(0, offset - _PIECE) : offset][::-1]
-                after = text[end : end + _PIECE], form[offset + _PIECE : offset + 2 * _PIECE]
+            if len(form) > _PIECE_LENGTH:  # A fragment may begin and end in the middle of the neighbouring pieces.
+                before = (
+                    text[max(0, at - _PIECE_LENGTH) : at][::-1],
+                    form[max(0, offset - _PIECE_LENGTH) : offset][::-1],
+                )
+                after = text[end : end + _PIECE_LENGTH], form[offset + _PIECE_LENGTH : offset + 2 * _PIECE_LENGTH]
                 start, end = start - _common_length(*before), end + _common_length(*after)
-            resume = end - _PIECE
+            resume = end - _PIECE_LENGTH
             yield start, end
 
     def _contains(self, text: str) -> bool:
@@ -87,7 +90,7 @@ class Scrubber:
         return "".join(parts) + text[done:]
 
     def _mask_url(self, match: re.Match[str]) -> str:
-        """Decode the word rather than encode the secret: libraries differ in which characters they escape."""
+        """Mask secrets in a URL-encoded word. The word is decoded, since libraries escape different characters."""
         for decode in (unquote, unquote_plus):
             word = match[0]
             for _ in range(_URL_LAYERS):
@@ -112,7 +115,7 @@ class Scrubber:
 
 
 def strings_in(value: Any) -> Iterator[str]:
-    """Yield the strings and numbers inside a JSON value, as strings. Keys are names, not secrets."""
+    """Yield the strings and numbers inside a JSON value, as strings. Dict keys are not treated as secrets."""
     pending = [value]
     while pending:
         match one := pending.pop():
@@ -134,12 +137,12 @@ def _common_length(left: str, right: str) -> int:
 
 
 def _forms(secret: str) -> set[str]:
-    """Return a secret as it is, and as programs escape it."""
+    """Return the secret and its commonly escaped forms."""
     forms = {secret, secret.strip()}
     if _NEEDS_ESCAPING.search(repr(secret)[1:-1]):
         forms = {form for text in forms for form in _escaped(text)}
         # Tracebacks of exception groups indent each line of a message.
-        forms.update(line for line in map(str.strip, secret.splitlines()) if len(line) >= _SHORTEST_LINE)
+        forms.update(line for line in map(str.strip, secret.splitlines()) if len(line) >= _MIN_LINE_LENGTH)
     return forms
 
 
@@ -160,7 +163,7 @@ def _escaped(text: str) -> tuple[str, ...]:
 
 
 def _decodings(word: str) -> Iterator[bytes]:
-    """Yield what a word may mean as Base64 or hexadecimal, wherever in it the encoded part begins."""
+    """Yield the Base64 and hexadecimal decodings of a word at every alignment, since encoded data can start anywhere."""
     digits = word.rstrip("=")
     for skipped in range(4):
         rest = digits[skipped:]

@@ -1,8 +1,8 @@
 """
-Uniqueness and concurrency keys that contain a sensitive argument.
+Hide uniqueness and concurrency keys that contain a sensitive argument.
 
-Such a key is stored unchanged, so that jobs from every release compete for the same lock. People see its masked name.
-Links and tool answers carry a reference, which only a process with the project's SECRET_KEY can turn back into the key.
+Such a key is stored unchanged, so that jobs from every release compete for the same lock. Operators see a masked name.
+Admin links and MCP responses use an encrypted reference, which only a process with the project's SECRET_KEY can decrypt.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from typing import Any, Final
 from django.utils.crypto import constant_time_compare, salted_hmac
 
 from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.tasks.redaction.scrubbing import MASK, SHORTEST_SECRET, Scrubber, strings_in
+from django_pgbus.tasks.redaction.scrubbing import MASK, MIN_SECRET_LENGTH, Scrubber, strings_in
 
 PREFIX: Final = "masked:"
-_FRAGMENT: Final = 8  # characters of a secret that count as a part of it, as in token[:8]
+_FRAGMENT_LENGTH: Final = 8  # A substring of a secret that is this long is masked too, as in token[:8].
 _TAG_BYTES: Final = 16
 _WORD: Final = re.compile(r"[^\W_]+")
 
@@ -28,25 +28,25 @@ declaring_tasks: set[str] = set()
 
 
 def masked_key(key: str, secrets: Iterable[Any]) -> str:
-    """Return a key without the secrets and fragments of secrets in it, in upper or lower case."""
+    """Return `key` with secrets and fragments of secrets masked, ignoring case."""
     values = list(strings_in(list(secrets)))
     if not values:
         return key
     folded, known = _fold(key), {_fold(value).strip() for value in values}
     haystack = "\x00".join(known)
     hidden: set[int] = set()
-    for at in range(len(key) - _FRAGMENT + 1):
-        if folded[at : at + _FRAGMENT] in haystack:
-            hidden.update(range(at, at + _FRAGMENT))
-    for length in range(SHORTEST_SECRET, _FRAGMENT):
+    for at in range(len(key) - _FRAGMENT_LENGTH + 1):
+        if folded[at : at + _FRAGMENT_LENGTH] in haystack:
+            hidden.update(range(at, at + _FRAGMENT_LENGTH))
+    for length in range(MIN_SECRET_LENGTH, _FRAGMENT_LENGTH):
         for at in range(len(key) - length + 1):
             if folded[at : at + length] in known:
                 hidden.update(range(at, at + length))
-    for word in _WORD.finditer(folded):  # A very short secret counts only as a word of its own.
+    for word in _WORD.finditer(folded):  # A very short secret is masked only where it is a whole word.
         if word[0] in known:
             hidden.update(range(*word.span()))
     if not hidden:
-        return Scrubber(values)(key)  # It may be encoded.
+        return Scrubber(values)(key)  # The key may still contain an encoded secret.
     masked = "".join(one if at not in hidden else "" if at - 1 in hidden else MASK for at, one in enumerate(key))
     return Scrubber(values)(masked)
 
@@ -57,17 +57,17 @@ def _fold(text: str) -> str:
 
 
 def reference(key: str, name: str) -> str:
-    """Return what links and tools use for a stored key: the key itself, unless its `name` is masked."""
+    """Return the identifier of a stored key for links and MCP tools: encrypted if its `name` is masked, else the key."""
     return _encrypt(key) if MASK in name else key
 
 
 def for_log(key: str) -> str:
-    """Return a stored key for a log line that knows no job, and so cannot tell whether the key contains a secret."""
+    """Return a stored key for logging when its job is unknown. It is encrypted if any task could put secrets in keys."""
     return _encrypt(key) if declaring_tasks else key
 
 
 def resolve(text: str) -> str:
-    """Return the stored key that a reference stands for, and any other text unchanged."""
+    """Decrypt a reference to its stored key. Any other string is returned unchanged."""
     if not text.startswith(PREFIX):
         return text
     try:
