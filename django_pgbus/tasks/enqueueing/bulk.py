@@ -1,4 +1,4 @@
-"""One task, many times, in one go."""
+"""`enqueue_many`: enqueue many jobs of one task at once."""
 
 from __future__ import annotations
 
@@ -7,22 +7,26 @@ from typing import Any
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
+from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.enqueueing.storing import ResultOrError
 
-Outcome = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
+Outcome = ResultOrError
 Rows = Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
 
 
 def enqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
     """
-    Enqueue a task once for each (args, kwargs), and return the results in that order.
+    Enqueue one job for each `(args, kwargs)` pair in `rows`, and return the results in the same order.
 
-    All or none: one statement for a thousand rows, in the caller's transaction. A row that cannot be stored raises
-    InvalidPayload naming row and argument before any SQL. Each row of a task that is unique or limited has an outcome
-    of its own: JobNotUnique or ConcurrencyLimitExceeded stands in the place of its result where a single enqueue would
-    raise it. `task_enqueued` is sent for each that is stored. Other backends, in tests say, get the rows one by one.
+    The jobs are stored in the caller's transaction, a thousand per statement, and either all are stored or none. Invalid
+    arguments raise InvalidPayload, which names the row and the argument, before any SQL. `task_enqueued` is sent for each
+    stored job.
+
+    If the task is unique or has a concurrency limit, each row is accepted or rejected separately. Where `enqueue()` would
+    raise JobNotUnique or ConcurrencyLimitExceeded, the list contains that exception instead of a result.
+
+    With another backend, for example in tests, the rows are enqueued one by one.
     """
     backend = task.get_backend()
     if isinstance(backend, PgbusBackend):
@@ -31,5 +35,5 @@ def enqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
 
 
 async def aenqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
-    """See enqueue_many()."""
+    """Asynchronous version of `enqueue_many()`."""
     return await sync_to_async(enqueue_many, thread_sensitive=True)(task, rows)

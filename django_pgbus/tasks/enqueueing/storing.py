@@ -1,0 +1,155 @@
+"""
+Store validated calls as jobs and build their results.
+
+A plain job goes straight to `lifecycle.enqueue` or `lifecycle.enqueue_many`, which run the INSERT. A unique or limited
+job goes to `lifecycle.enter`, which may also park or reject it. A job in an `async with Batch()` block is buffered.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from django.conf import settings
+from django.utils import timezone
+
+from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
+from django_pgbus.tasks import lifecycle, outcomes, results
+from django_pgbus.tasks.batching.context import Block, joined
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
+from django_pgbus.tasks.constraints import NONE, Constraints, bind, declares_any
+from django_pgbus.tasks.enqueueing import refusals
+from django_pgbus.tasks.listeners import is_heard
+from django_pgbus.tasks.payload import Payload
+
+ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
+
+# Timestamps outside this range overflow when a reader converts them to its time zone.
+EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
+LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
+
+
+def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:
+    """Store one job and return its result. Raises JobNotUnique or ConcurrencyLimitExceeded if the job is rejected."""
+    if joined() is None and not declares_any(task):  # The common case: no batch, no uniqueness key and no limit.
+        enqueued = lifecycle.enqueue(_new_work(backend, task, path, payload.text))
+        result = results.fresh(task, enqueued, payload, backend.alias)
+        if is_heard(task_enqueued, logging.DEBUG):
+            task_enqueued.send(type(backend), task_result=result)
+        return result
+    outcome = store_many(backend, task, path, [payload])[0]
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
+
+
+def store_many(backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload]) -> list[ResultOrError]:
+    """Store one job per payload, in the open batch if there is one. A rejected job is returned as its error."""
+    block = joined()
+    if block is not None and block.refused is not None:  # The batch was dropped, so its jobs are dropped too.
+        return [results.dropped(task, payload, backend.alias, block.refused) for payload in payloads]
+    if block is not None and block.in_hook:  # The batch's transaction has already committed.
+        with block.reopened():
+            return insert(backend, task, path, payloads, block)
+    return insert(backend, task, path, payloads, block)
+
+
+def insert(
+    backend: BaseTaskBackend,
+    task: AnyTask,
+    path: str,
+    payloads: Sequence[Payload],
+    block: Block | None,
+    *,
+    ignore_on_conflict: bool = False,
+) -> list[ResultOrError]:
+    """
+    Insert one job per payload as members of `block`'s batch, or buffer the jobs if `block` is an async block.
+
+    With `ignore_on_conflict`, every rejected job is returned as its error, even if the task asks to drop it.
+    """
+    batch = None if block is None else block.id
+    buffering = block is not None and block.buffers and not block.ended
+    if not declares_any(task) and not buffering:
+        return _insert_plain(backend, task, path, payloads, batch)
+    works = [_new_work(backend, task, path, one.text, bind(task, one.args, one.kwargs), batch) for one in payloads]
+    if block is not None:
+        block.check(works)
+        if (
+            block.buffers
+            and (buffered := block.buffer(task, works, payloads, backend.alias, type(backend))) is not None
+        ):
+            return list(buffered)
+    return [
+        refusals.enqueue_error(work, outcome)
+        if ignore_on_conflict and not isinstance(outcome, outcomes.Enqueued)
+        else _result_of_admission(backend, task, work, outcome, payload)
+        for work, outcome, payload in zip(works, lifecycle.enter(works), payloads, strict=True)
+    ]
+
+
+def _insert_plain(
+    backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload], batch: int | None
+) -> list[ResultOrError]:
+    """Insert jobs that have no uniqueness key and no limit, so that none of them can be rejected."""
+    rows = lifecycle.enqueue_many(_new_work(backend, task, path, "", batch=batch), [one.text for one in payloads])
+    stored = [results.fresh(task, row, payload, backend.alias) for row, payload in zip(rows, payloads, strict=True)]
+    if is_heard(task_enqueued, logging.DEBUG):
+        for result in stored:
+            task_enqueued.send(type(backend), task_result=result)
+    return list(stored)
+
+
+def _result_of_admission(
+    backend: BaseTaskBackend, task: AnyTask, work: outcomes.NewWork, outcome: outcomes.Entered, payload: Payload
+) -> ResultOrError:
+    """
+    Return the result of a unique or limited job, applying `on_conflict` if the job was rejected.
+
+    "reject" and "raise" return the error. Otherwise a duplicate gets the result of the job that holds its key, if that
+    job exists, and any other dropped job gets a FAILED result.
+    """
+    if isinstance(outcome, outcomes.Enqueued):
+        result = results.fresh(task, outcome, payload, backend.alias)
+        task_enqueued.send(type(backend), task_result=result)
+        return result
+    error = refusals.enqueue_error(work, outcome)
+    policy = refusals.policy_of(work.constraints, outcome)
+    if policy in {"reject", "raise"}:
+        return error
+    refusals.announce(work.task, outcome, policy)
+    if isinstance(error, JobNotUnique) and (found := lifecycle.find(int(error.holder or 0))):
+        return results.stored(found, backend.alias)
+    return results.dropped(task, payload, backend.alias, error)
+
+
+def _new_work(
+    backend: BaseTaskBackend,
+    task: AnyTask,
+    path: str,
+    payload: str,
+    constraints: Constraints = NONE,
+    batch: int | None = None,
+) -> outcomes.NewWork:
+    return outcomes.NewWork(
+        task=path,
+        payload=payload,
+        queue=task.queue_name,
+        priority=int(task.priority),
+        backend=backend.alias,
+        due=_due(task.run_after),
+        constraints=constraints,
+        batch=batch,
+    )
+
+
+def _due(run_after: datetime | timedelta | None) -> datetime | timedelta | None:
+    """Return `run_after` as it is stored: time zone aware, and clamped to the range that can be read back."""
+    if isinstance(run_after, datetime) and not settings.USE_TZ and timezone.is_naive(run_after):
+        run_after = timezone.make_aware(run_after, timezone.get_default_timezone())
+    if isinstance(run_after, timedelta):
+        due = datetime.now(UTC) + run_after
+        return run_after if EARLIEST_DUE <= due <= LATEST_DUE else _due(due)
+    return run_after and min(max(run_after, EARLIEST_DUE), LATEST_DUE)
