@@ -1,9 +1,12 @@
 """
-Queues: at-least-once messages.
+Queues that deliver each job at least once.
 
-A message stands in exactly one table: the line (ready, or leased to one delivery), the delayed, the archive of
-what finished, or the dead letters. It takes id, delivery number, attempts and error history wherever it goes, in
-one transaction each time. A claim raises the delivery number and sets a lease; whoever names an older delivery, or
-a message nobody holds, changes nothing. A lease that lapsed is released by any worker's look and never renewed.
-On failure of a worker the message goes back into the line; on failure of PostgreSQL nothing is half done.
+A job is stored in one table at a time: `pgbus_messages` (ready, or leased to a worker), `pgbus_delayed`,
+`pgbus_archive` (finished) or `pgbus_dead_letters`. A job that waits for a concurrency slot or a uniqueness key is
+parked in `pgbus_blocked_executions`. Each move between tables is one transaction, and the job keeps its id, delivery
+number, attempt count and error history.
+
+Claiming a job increments its delivery number and gives the worker a lease. The delivery number is a fencing token: a
+write has no effect if it names an older delivery, or a job that is no longer leased. An expired lease is never renewed.
+Any worker that finds one while polling requeues the job, which is how the jobs of a crashed worker run again.
 """

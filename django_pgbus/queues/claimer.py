@@ -1,11 +1,15 @@
 """
-The floors of one worker process: where its next claim begins to look.
+Claim jobs, and track where this process starts its claim scans so that it skips dead rows.
 
-A floor is a hint about speed, never about truth. Dead rows below it are not walked again, which is what keeps
-claims fast while a snapshot is held. Who could still appear below it is found by the wake-up of the committing
-producer, which names its lowest position, and by a full look once a second between base and floor. The base moves
-only by proof: a mark holds floors and a transaction id taken after them; once no older transaction runs, nothing
-can appear at or below those floors. (The snapshot's xmax would not do: a running producer can sit at or above it.)
+While an old snapshot blocks vacuum, a scan from the head of the index reads every dead row. Each level (queue,
+priority, suspect flag) therefore keeps two positions:
+
+- `floor`: claims start above it. It is only a hint, since a slow transaction can commit a lower position later. Such
+  rows are found through the producer's NOTIFY, which carries its lowest position, or by the rescan of (base, floor]
+  that runs once a second.
+- `base`: no row can appear at or below it. To advance it, we save a checkpoint: the floors, with a transaction id taken
+  afterwards. Once all older transactions have ended, the base can move up to those floors. The snapshot's xmax is not
+  enough, because a running producer's id can be >= xmax.
 """
 
 from __future__ import annotations
@@ -23,83 +27,86 @@ from django_pgbus.postgres.timestamps import moment
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 
-# Overlapping short transactions whose wake-up was coalesced commit within this time; they are still seen.
-SETTLE: Final = 0.050  # seconds
-LOOK_LIMIT: Final = 5000  # rows per level in POLL
-MARKS: Final = 8
-LAPSED, LEASED, FREE = 2, 1, 0
+# The floor trails the claims by this long. A short transaction may commit a lower position without a NOTIFY, because
+# producers coalesce notifications. The delay lets the next claims still find that row.
+FLOOR_DELAY_SECONDS: Final = 0.050
+MAX_RESCAN_ROWS: Final = 5000  # per level; must match the LIMIT in sql.POLL
+MAX_CHECKPOINTS: Final = 8
+EXPIRED, LEASED, FREE = 2, 1, 0  # the states of a row, as sql.POLL encodes them
 
 
 @dataclass(slots=True)
 class Floor:
-    """Base and floor of one level."""
+    """The scan positions of one level. `claimed` holds (monotonic time, position) for the recent claims."""
 
     base: int = 0
     floor: int = 0
     claimed: deque[tuple[float, int]] = field(default_factory=deque)
 
-    def note_claimed(self, began: float, position: int) -> None:
-        """Remember how far a claim got."""
+    def record_claim(self, began: float, position: int) -> None:
+        """Record that the claim that started at `began` returned this position."""
         if not self.claimed or position > self.claimed[-1][1]:
             self.claimed.append((began, position))
 
     def rise(self, began: float, seen: float) -> None:
         """
-        Let the floor rise after a claim that began then, from this floor, and looked at everything up to `seen`.
+        Raise the floor after a claim that started at `began` and scanned from the floor up to position `seen`.
 
-        It rises to what was claimed well before: what stood below and was committed by then has just been taken.
+        The floor moves only to positions that were claimed at least `FLOOR_DELAY_SECONDS` earlier. Any lower row that
+        was committed in the meantime has just been picked up by this claim.
         """
-        while self.claimed and self.claimed[0][0] <= began - SETTLE and self.claimed[0][1] <= seen:
+        while self.claimed and self.claimed[0][0] <= began - FLOOR_DELAY_SECONDS and self.claimed[0][1] <= seen:
             self.floor = max(self.floor, self.claimed.popleft()[1])
 
     def lower(self, below: int) -> None:
-        """Look again from `below` on; one that is above the floor is seen by the next claim anyway."""
+        """Make the next claim scan from position `below`, unless the floor is lower already."""
         self.floor = min(self.floor, below)
 
     def reach(self) -> int:
-        """Return the highest position that claims of this worker will pass over."""
+        """Return the position that the floor will reach once it has caught up with the recent claims."""
         return max(self.floor, self.claimed[-1][1]) if self.claimed else self.floor
 
 
 @dataclass(slots=True)
 class Polled:
-    """What a poll found."""
+    """The result of one poll."""
 
-    levels: dict[Level, bool]  # paused?
-    paused: set[str]  # queues, also those in whose levels nothing ever stood
+    levels: dict[Level, bool]  # every registered level, and whether its queue is paused
+    paused: set[str]  # names of all paused queues, including those that never held a job
     due_in: dict[str, float]  # seconds until the next delayed message, per queue
-    lapsed: list[int]
-    free: set[Level]  # where something stands that can be claimed
-    looked: bool = False  # at all levels: what is not in `free` is empty
-    new_server: bool = False  # commits may have been lost: the floors were reset, and nothing else is reported
+    lapsed: list[int]  # ids of jobs whose leases have expired
+    free: set[Level]  # levels that may have a job to claim
+    looked: bool = False  # True if all levels were rescanned, so those missing from `free` have no ready job
+    new_server: bool = False  # True after a failover or restart: the floors were reset and the other fields are empty
 
 
 class Line:
-    """The line as one worker process sees it; used by one thread."""
+    """Claims and polls for one worker process, and keeps its floors. Not thread-safe."""
 
     def __init__(self) -> None:
         self.floors: dict[Level, Floor] = {}
-        self._marks: deque[tuple[dict[Level, int], int]] = deque()
-        self._held: dict[int, Level] = {}
+        self._checkpoints: deque[tuple[dict[Level, int], int]] = deque()
+        # Leased jobs at or below the base. Rescans no longer cover them, so polls check their leases by id.
+        self._leased_below_base: dict[int, Level] = {}
         self._last_position = 0
-        self._marked: dict[Level, int] = {}
-        self._next_look = 0.0
+        self._checkpointed_floors: dict[Level, int] = {}
+        self._next_rescan = 0.0
         self._server: str | None = None
 
     def forget(self) -> None:
-        """Start from zero: after a reconnect nothing that was concluded before holds."""
+        """Reset all floors and checkpoints. After a reconnect they may no longer be valid."""
         server = self._server
         self.__init__()  # type: ignore[misc]
         self._server = server
 
     def lower(self, level: Level, position: int) -> None:
-        """Take note that `position` may have appeared below the floor; never while a claim is in flight."""
+        """Lower the floor so that the next claim finds `position`. Do not call this while a claim is in progress."""
         if floor := self.floors.get(level):
             floor.lower(position - 1)
             floor.base = min(floor.base, position - 1)
 
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
-        """Claim up to `limit` messages, in the order of the levels, then of the line. Locks: messages (skipping)."""
+        """Claim up to `limit` jobs, in the order of `levels` and then by position. Locks: messages (skipping)."""
         began = time.monotonic()
         floors = [self.floors.setdefault(level, Floor()).floor for level in levels]
         rows = sql.CLAIM.tuples(
@@ -136,8 +143,8 @@ class Line:
                 server,
             ) = row
             level = names[(queue, priority, suspect)]  # type: ignore[index]
-            self.floors[level].note_claimed(began, position)
-            # In the order of the fields: passing them by name costs a microsecond per job.
+            self.floors[level].record_claim(began, position)
+            # The arguments are positional because keywords cost a microsecond per job.
             claimed.append(
                 Delivery(
                     position, id, level, delivery, attempts, task, backend, payload, errors, moment(at), began,
@@ -146,8 +153,8 @@ class Line:
             )  # fmt: skip
         if len(claimed) > 1:
             rank = {level: n for n, level in enumerate(levels)}
-            claimed.sort(key=lambda d: (rank[d.level], d.position))  # RETURNING comes in the order of pages.
-        # One that stopped at its limit has seen its last level up to there, and nothing of those behind.
+            claimed.sort(key=lambda d: (rank[d.level], d.position))  # RETURNING yields rows in page order.
+        # A claim that reached its limit scanned its last level only up to the last job, and later levels not at all.
         last = claimed[-1] if len(claimed) >= limit else None
         for level in levels:
             if last is not None and level == last.level:
@@ -157,55 +164,61 @@ class Line:
         return claimed
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> Polled:
-        """Look around, in one statement; the full look is part of it when its time has come."""
+        """Read the levels, paused queues and next due times in one statement. Rescan the levels if a rescan is due."""
         began = time.monotonic()
-        looking = began >= self._next_look
-        looked = list(levels) if looking else []
-        for level in looked:
+        is_rescan = began >= self._next_rescan
+        rescanned = list(levels) if is_rescan else []
+        for level in rescanned:
             self.floors.setdefault(level, Floor())
-        reached = {level: self.floors[level].reach() for level in looked}
-        mark = looking and reached != self._marked and len(self._marks) < MARKS
+        reached = {level: self.floors[level].reach() for level in rescanned}
+        save_checkpoint = (
+            is_rescan and reached != self._checkpointed_floors and len(self._checkpoints) < MAX_CHECKPOINTS
+        )
         rows = sql.POLL.tuples(
-            mark=mark,
+            mark=save_checkpoint,
             queues=list(queues),
-            level_queues=[level.queue for level in looked],
-            priorities=[level.priority for level in looked],
-            suspects=[level.suspect for level in looked],
-            bases=[self.floors[level].base for level in looked],
-            floors=[reached[level] for level in looked],
-            held=list(self._held),
+            level_queues=[level.queue for level in rescanned],
+            priorities=[level.priority for level in rescanned],
+            suspects=[level.suspect for level in rescanned],
+            bases=[self.floors[level].base for level in rescanned],
+            floors=[reached[level] for level in rescanned],
+            held=list(self._leased_below_base),
             lease=f"{lease} seconds",
         )
         if self._is_new_server(rows):
             self.forget()
             return Polled({}, set(), {}, [], set(), new_server=True)
-        polled = self._read(rows, looked, reached, mark)
-        if looking:
+        polled = self._read(rows, rescanned, reached, save_checkpoint=save_checkpoint)
+        if is_rescan:
             polled.looked = True
             took = time.monotonic() - began
-            # At most a twentieth of the time goes into looks.
-            self._next_look = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
+            # Rescan about once a second, but spend at most 5% of the time on rescans.
+            self._next_rescan = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
         return polled
 
     def look_soon(self) -> None:
-        """Make the next poll a full look."""
-        self._next_look = 0.0
+        """Make the next poll rescan all levels."""
+        self._next_rescan = 0.0
 
     def _is_new_server(self, rows: list[Any]) -> bool:
         """
-        Return whether another server answered this poll than the one before; a pooler hides that from its clients.
+        Return True if the database has restarted or failed over since the last poll. A pooler hides this from clients.
 
-        A restored machine snapshot keeps the server's identity, so a sequence behind a known position also counts.
+        A server restored from a machine snapshot keeps its identity, so also return True if the position sequence is
+        behind a position that this process has already seen.
         """
         server, last_position = next((row[1], row[6]) for row in rows if row[0] == "snapshot")
         before, self._server = self._server, server
         known = max([self._last_position, *(floor.reach() for floor in self.floors.values())])
         return before not in {None, server} or last_position < known
 
-    def _read(self, rows: list[Any], looked: list[Level], reached: dict[Level, int], mark: bool) -> Polled:  # noqa: FBT001
+    def _read(
+        self, rows: list[Any], rescanned: list[Level], reached: dict[Level, int], *, save_checkpoint: bool
+    ) -> Polled:
+        """Build the poll result from the rows of `sql.POLL`, and update the floors, bases and checkpoints."""
         polled = Polled({}, set(), {}, [], set())
-        below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in looked}
-        still_held: dict[int, Level] = {}
+        below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in rescanned}
+        still_leased: dict[int, Level] = {}
         xmin, xid, last_position = 0, None, self._last_position
         for kind, queue, priority, suspect, id, position, number in rows:
             match kind:
@@ -220,48 +233,50 @@ class Line:
                 case "below":
                     below[Level(queue, priority, suspect)].append((position, id, int(number)))
                 case "above":
-                    if number == LAPSED:
+                    if number == EXPIRED:
                         polled.lapsed.append(id)
-                    else:  # free, or so many leased that the rest was not read
+                    else:  # A ready job, or the scan reached its limit and ready jobs may follow.
                         polled.free.add(Level(queue, priority, suspect))
                 case "held":
                     level = Level(queue, priority, suspect)
                     if number != FREE:
-                        still_held[id] = level
-                    if number == LAPSED:
+                        still_leased[id] = level
+                    if number == EXPIRED:
                         polled.lapsed.append(id)
-        if self._held:
-            self._held = still_held
-        proven = self._proven(xmin) if looked else {}  # What a poll could prove is kept for the next look.
+        if self._leased_below_base:
+            self._leased_below_base = still_leased
+        # Only a rescan advances the base, so other polls leave the checkpoints in place.
+        proven = self._pop_proven_floors(xmin) if rescanned else {}
         for level, live in below.items():
             floor = self.floors[level]
             base = min(proven.get(level, floor.base), reached[level])
-            if len(live) >= LOOK_LIMIT:
+            if len(live) >= MAX_RESCAN_ROWS:
                 base = min(base, live[-1][0])
             floor.base = max(floor.base, base)
             for position, id, state in live:
-                if state == LAPSED:
+                if state == EXPIRED:
                     polled.lapsed.append(id)
                 if state != FREE and position <= floor.base:
-                    self._held[id] = level  # A lapsed one too: its release passes over a row that is locked.
+                    # Track expired leases too: requeueing skips a locked row, so the job may still be there next time.
+                    self._leased_below_base[id] = level
                 elif state == FREE:
                     floor.lower(position - 1)
                     floor.base = min(floor.base, position - 1)
                     polled.free.add(level)
-            # Nothing free above: what others finished need not be walked. The sequence is read a poll earlier, so
-            # that what was committed meanwhile is not passed over.
+            # The level has no ready job, so skip the dead rows that other workers left. Use the sequence value from the
+            # previous rescan, so that rows committed since then are not skipped.
             if level not in polled.free:
                 floor.floor = max(floor.floor, self._last_position)
-        if looked:
+        if rescanned:
             self._last_position = last_position
-        if mark and xid is not None:
-            self._marks.append((reached, xid))
-            self._marked = reached
+        if save_checkpoint and xid is not None:
+            self._checkpoints.append((reached, xid))
+            self._checkpointed_floors = reached
         return polled
 
-    def _proven(self, xmin: int) -> dict[Level, int]:
-        """Return the floors of the newest mark whose older transactions have all ended."""
+    def _pop_proven_floors(self, xmin: int) -> dict[Level, int]:
+        """Return the floors of the newest checkpoint whose older transactions have all ended."""
         proven: dict[Level, int] = {}
-        while self._marks and self._marks[0][1] <= xmin:
-            proven = self._marks.popleft()[0]
+        while self._checkpoints and self._checkpoints[0][1] <= xmin:
+            proven = self._checkpoints.popleft()[0]
         return proven

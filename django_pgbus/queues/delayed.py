@@ -1,4 +1,4 @@
-"""Delayed, retrying and snoozed messages: apart from the line, moved into it when due (semantics 2.7)."""
+"""Scheduled, retrying and snoozed jobs. They wait in `pgbus_delayed` and move to `pgbus_messages` when due."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from django_pgbus.queues import queue as line
+from django_pgbus.queues import queue as queue_operations
 from django_pgbus.queues import sql, wake
 from django_pgbus.queues.message import Level
 
-BATCH: Final = 1000
+BATCH: Final = 1000  # jobs moved per statement
 
 
 def send(
@@ -23,11 +23,13 @@ def send(
     batch: int | None = None,
 ) -> list[tuple[int, datetime]]:
     """
-    Put messages among the delayed, or into the line if they are due, and return (id, enqueued_at) of each.
+    Insert jobs that run at `due`, and return (id, enqueued_at) for each.
 
-    Workers are woken after the commit. Locks: none.
+    Jobs that are already due go straight to the messages table. Workers are notified after the commit.
+
+    Locks: none.
     """
-    rows = line.send_later(queue, priority, task, backend, payloads, due, batch)
+    rows = queue_operations.send_later(queue, priority, task, backend, payloads, due, batch)
     positions = [row.position for row in rows if row.position is not None]
     soonest = min(row.due_in for row in rows)
     wake.after_commit(
@@ -39,9 +41,11 @@ def send(
 
 def move_due(queues: Sequence[str], limit: int = BATCH) -> list[tuple[str, int, bool, int]]:
     """
-    Move due messages of these queues into the line and return (queue, priority, suspect, position) of each.
+    Make the due jobs of these queues ready, and return (queue, priority, suspect, position) for each.
 
-    They get fresh positions, so neither they nor fresh messages starve. Locks: delayed (skipping).
+    Each job gets a new position at the back of its queue, so neither delayed nor newly enqueued jobs starve.
+
+    Locks: delayed (skipping).
     """
     if not queues:
         return []

@@ -1,4 +1,4 @@
-"""What this process holds, and renewing it: one statement for all of it, which waits for nobody."""
+"""Track the jobs that this process has claimed, and renew all their leases in one statement that never waits for a lock."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from dataclasses import dataclass, field
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
-# What else must be renewed for deliveries that are constrained, each called with those just renewed.
+# Callbacks that renew the other leases of constrained jobs, such as slots and event claims. Each receives the
+# constrained deliveries whose job leases were just renewed.
 on_renewed: list[Callable[[Sequence[Delivery]], None]] = []
 
 
 class Held:
-    """The deliveries of this process, from claim to settlement; all methods may be called from any thread."""
+    """The deliveries that this process has claimed and not yet settled. Thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -23,9 +24,10 @@ class Held:
 
     def add(self, deliveries: Iterable[Delivery]) -> list[Delivery]:
         """
-        Remember deliveries just claimed, and return those whose place they take.
+        Register newly claimed deliveries, and return the older deliveries of the same jobs that they replace.
 
-        Claimed anew here, a message has superseded its older delivery: no beat will find that out any more.
+        The older deliveries are marked as superseded here, because the heartbeat no longer checks them once they are
+        replaced.
         """
         replaced = []
         with self._lock:
@@ -38,7 +40,7 @@ class Held:
         return replaced
 
     def drop(self, deliveries: Iterable[Delivery]) -> list[Delivery]:
-        """Forget deliveries that are settled or handed back; return those whose message is not held anew meanwhile."""
+        """Remove settled or requeued deliveries. Return those whose job this process has not claimed again meanwhile."""
         gone = []
         with self._lock:
             for delivery in deliveries:
@@ -49,12 +51,12 @@ class Held:
         return gone
 
     def all(self) -> list[Delivery]:
-        """Return what is held, by ascending id."""
+        """Return all deliveries, sorted by job id."""
         with self._lock:
             return [self._by_id[id] for id in sorted(self._by_id)]
 
     def has(self, delivery: Delivery) -> bool:
-        """Return whether this very delivery is still held."""
+        """Return True if this exact delivery, not just another delivery of the same job, is still registered."""
         return self._by_id.get(delivery.id) is delivery
 
     def __len__(self) -> int:
@@ -63,7 +65,7 @@ class Held:
 
 @dataclass(slots=True)
 class Beat:
-    """What a renewal found."""
+    """The deliveries that a heartbeat found to have lost their lease, or to have a new discard request."""
 
     superseded: list[Delivery] = field(default_factory=list)
     discarded: list[Delivery] = field(default_factory=list)
@@ -71,10 +73,13 @@ class Beat:
 
 def renew(held: Held, lease: float) -> Beat:
     """
-    Renew all leases of this process and return which deliveries lost theirs or are to be discarded.
+    Renew all leases of this process, and return the deliveries that lost their lease or have a discard request.
 
-    A row that was locked is read again without a lock: it is superseded only if it is gone, under another
-    delivery, or not leased. What constrains those just renewed is renewed after them. Locks: messages.
+    The renewal skips locked rows, so jobs that were not renewed are read again without a lock. Such a delivery is
+    superseded only if its row is gone, belongs to another delivery, or has no lease. The `on_renewed` callbacks run
+    after the job leases are renewed.
+
+    Locks: messages.
     """
     beat = Beat()
     deliveries = held.all()
@@ -90,9 +95,11 @@ def renew(held: Held, lease: float) -> Beat:
     )
     for delivery in deliveries:
         if delivery.id in renewed:
-            delivery.confirmed_at = sent  # Whatever comes next: the lease of its message is what fences it.
+            # Record this even if a callback below fails: only the job's lease decides who may run the job.
+            delivery.confirmed_at = sent
     constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed]
-    if constrained:  # Before anything is concluded: what fails here is begun anew with the next beat.
+    # Run the callbacks before setting any flag. If one fails, the next heartbeat can then still report the flags.
+    if constrained:
         for renew_more in on_renewed:
             renew_more(constrained)
     missing = []
@@ -106,7 +113,7 @@ def renew(held: Held, lease: float) -> Beat:
     if missing:
         now = set(sql.LEASES.tuples(ids=[d.id for d in missing]))
         for delivery in missing:
-            # Settled here meanwhile: its end is known, and nobody superseded it.
+            # A delivery that this process has settled in the meantime is gone too, but it was not superseded.
             if (
                 (*delivery.token, True) not in now
                 and held.has(delivery)

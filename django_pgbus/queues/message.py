@@ -1,4 +1,4 @@
-"""What a worker holds: a delivery, and the part of the line it came from."""
+"""The values that describe a claimed job: `Delivery`, its `Token` and its `Level`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,11 @@ Token = tuple[int, int, int]
 
 
 class Level(NamedTuple):
-    """A part of the line: workers look at their levels in order."""
+    """
+    The ready jobs that share a queue, a priority and the suspect flag. Workers claim from their levels in order.
+
+    A suspect is a job whose worker process crashed or stopped responding. It is rerun in isolation.
+    """
 
     queue: str
     priority: int
@@ -26,13 +30,10 @@ class Level(NamedTuple):
 @dataclass(slots=True, eq=False)
 class Delivery:
     """
-    One claim of a message by this process.
+    One claim of a job by this process.
 
-    `started`, `ended`, `superseded`, `discard`, `hand_back` (its process stops) and `not_picked_up` (it fails without
-    having run) are written by the thread that learns of it; `confirmed_at` is the monotonic time before the last statement
-    that set or renewed its lease was sent, and `lease` how many seconds of silence from then on mean that somebody else
-    may run it. `ready_at` is since when it stood in the line, as a monotonic time of this process; None is not known.
-    Its repr, which error trackers send with the frames of a traceback, holds no arguments.
+    The flags from `started` on are set by whichever thread first learns of the event. The repr omits the job's
+    arguments and errors, because error trackers send the repr of local variables along with a traceback.
     """
 
     position: int
@@ -45,40 +46,40 @@ class Delivery:
     payload: str = field(repr=False)
     errors: str | None = field(repr=False)
     enqueued_at: datetime
-    confirmed_at: float
+    confirmed_at: float  # monotonic time just before the last successful claim or renewal was sent
     claimed_at: int = 0  # by the database's clock, in microseconds since 1970
-    lease: float = float("inf")
-    constraints: str | None = None  # what must hold while it runs, as the components of the task wrote it
-    batch: int | None = None  # that counts it when it ends
-    event: UUID | None = None  # that it is a handler's copy of, with its topic; neither for a task
+    lease: float = float("inf")  # seconds after `confirmed_at` at which another worker may take over the job
+    constraints: str | None = None  # JSON with the job's uniqueness key and limit; see tasks/constraints.py
+    batch: int | None = None  # id of the batch that the job is a member of
+    event: UUID | None = None  # the event's id if this job runs an event handler; None for a task, as is `topic`
     topic: str | None = None
-    server: str | None = None  # that an event was claimed from; None for a task
-    ready_at: float | None = None
+    server: str | None = None  # identifies the database server that an event's job was claimed from; None for a task
+    ready_at: float | None = None  # monotonic time at which the job became ready, if known
     started: bool = False
-    superseded: bool = False
-    discard: bool = False
-    hand_back: bool = False
+    superseded: bool = False  # the lease is lost, so this delivery can no longer store an outcome
+    discard: bool = False  # an operator has asked to discard the job
+    hand_back: bool = False  # the process is stopping, so the job is to be requeued
     ended: bool = False
-    not_picked_up: Exception | None = None
+    not_picked_up: Exception | None = None  # the error from acquiring its slot or key; the job fails without running
     started_at: float = 0.0
 
     @property
     def queue(self) -> str:
-        """Return the name of its queue."""
+        """Return the name of the job's queue."""
         return self.level.queue
 
     @property
     def token(self) -> Token:
-        """Return what a renewal or settlement must match."""
+        """Return the values that a statement must match to renew or settle this delivery."""
         return self.id, self.delivery, self.claimed_at
 
     def may_be_taken_over(self, now: float) -> bool:
-        """Return whether it is superseded, or was not confirmed for a lease: it must not start any more."""
+        """Return True if the lease is lost or may have expired. The job must not be started in that case."""
         return self.superseded or now - self.confirmed_at > self.lease
 
 
 def token_arrays(deliveries: Sequence[Delivery]) -> dict[str, str]:
-    """Return the tokens of these deliveries as the parameters of a statement."""
+    """Return the tokens of these deliveries as three array parameters for a statement."""
     return {
         "ids": numbers([d.id for d in deliveries]),
         "deliveries": numbers([d.delivery for d in deliveries]),

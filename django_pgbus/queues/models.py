@@ -1,4 +1,4 @@
-"""The tables of the line and what surrounds it; their promise stands in `queues/__init__.py`."""
+"""The tables that store jobs and queue state. `queues/__init__.py` describes how jobs move between them."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from django.utils.translation import gettext_lazy as _
 
 class JsonDocument(models.TextField[Any, Any] if TYPE_CHECKING else models.TextField):  # type: ignore[misc]
     """
-    A JSON document kept as it was written.
+    A `json` column that keeps the document exactly as it was written.
 
-    `jsonb` would turn 1e22 into an integer and -0.0 into 0.0; and nothing searches inside a payload.
+    `jsonb` would turn 1e22 into an integer and -0.0 into 0.0. Its indexing is not needed, since no query searches
+    inside a payload.
     """
 
     def db_type(self, connection: Any) -> str:
@@ -20,7 +21,7 @@ class JsonDocument(models.TextField[Any, Any] if TYPE_CHECKING else models.TextF
         return "json"
 
     def get_placeholder(self, value: Any, compiler: Any, connection: Any) -> str:
-        """Return the placeholder with its cast; Django before 6.1 asks for it here."""
+        """Return the placeholder with a cast to json. Django versions before 6.1 call this method."""
         return "%s::json"
 
     def get_placeholder_sql(self, value: Any, compiler: Any, connection: Any) -> tuple[str, Any]:
@@ -31,16 +32,16 @@ class JsonDocument(models.TextField[Any, Any] if TYPE_CHECKING else models.TextF
         return "%s::json", (value,)
 
     def from_db_value(self, value: Any, expression: Any, connection: Any) -> Any:
-        """Return the stored text."""
+        """Return the stored JSON as a string, without decoding it."""
         return value
 
     def select_format(self, compiler: Any, sql: str, params: Any) -> tuple[str, Any]:
-        """Read as text: psycopg would decode `json`, and a payload that cannot be decoded must still be shown."""
+        """Select the column as text. psycopg would decode `json`, but an undecodable payload must still be readable."""
         return f"{sql}::text", params
 
 
 class NextId(models.Func):
-    """The next id of a task, the same wherever it goes."""
+    """The next job id. All job tables share one sequence, so a job keeps its id when it moves between them."""
 
     template = "nextval('pgbus_task_id')"
     output_field = models.BigIntegerField()
@@ -55,10 +56,10 @@ class ClockTimestamp(models.Func):
 
 class NextPosition(models.Func):
     """
-    The next place in the line, for a transaction that has its id already.
+    The next queue position, drawn only after the transaction has been assigned its transaction id.
 
-    Whoever has a place has an older transaction id than whoever looks later: that is what lets a look prove
-    that nothing can still appear below its mark (docs/architecture, the floor).
+    Because of this order, the holder of a position always has an older transaction id than any id taken later.
+    queues/claimer.py relies on that to prove that no more rows can appear below a position.
     """
 
     template = "nextval(CASE WHEN pg_current_xact_id() IS NOT NULL THEN 'pgbus_position'::regclass END)"
@@ -66,17 +67,17 @@ class NextPosition(models.Func):
 
 
 def members_index(name: str) -> models.Index:
-    """Return the index that finds the members of a batch; jobs that belong to none are not in it."""
+    """Return a partial index for finding the jobs of a batch. Jobs outside a batch are not indexed."""
     return models.Index(fields=["batch_id", "id"], name=name, condition=models.Q(batch_id__isnull=False))
 
 
 def events_index(name: str) -> models.Index:
-    """Return the index that finds the copies of an event, newest first: most of their ids tell the time."""
+    """Return a partial index for finding the jobs of an event. Most event ids are time-ordered, so it also sorts by age."""
     return models.Index(fields=["event_id", "id"], name=name, condition=models.Q(event_id__isnull=False))
 
 
 class Work(models.Model):
-    """What a task takes with it wherever it goes (semantics 1.3)."""
+    """The columns that all job tables share. A job keeps these values when it moves between tables."""
 
     id = models.BigIntegerField(_("ID"), primary_key=True, db_default=NextId())
     queue = models.CharField(_("queue"), max_length=200)
@@ -87,12 +88,12 @@ class Work(models.Model):
     delivery = models.IntegerField(_("delivery"), db_default=0)
     attempts = models.IntegerField(_("attempts"), db_default=0)
     errors = models.JSONField(_("errors"), null=True, blank=True)
-    # What must hold while it runs (tasks/constraints.py): None for a task that anybody may run at any time.
+    # The job's uniqueness key and concurrency limit (see tasks/constraints.py), or NULL if it has no constraints.
     constraints = JsonDocument(_("constraints"), null=True)
-    batch_id = models.BigIntegerField(_("batch"), null=True)  # that counts it when it ends
-    # Both stand for a handler's copy of an event, whose path stands in `task`; neither for a task.
+    batch_id = models.BigIntegerField(_("batch"), null=True)  # the batch that the job is a member of
+    # `event_id` and `topic` are set only if the job runs an event handler. `task` is then the handler's path.
     event_id = models.UUIDField(_("event"), null=True)
-    topic = models.CharField(_("topic"), max_length=255, null=True)  # noqa: DJ001  (empty is no topic either)
+    topic = models.CharField(_("topic"), max_length=255, null=True)  # noqa: DJ001  (an empty string is not a valid topic)
     enqueued_at = models.DateTimeField(_("enqueued at"), db_default=ClockTimestamp())
 
     class Meta:
@@ -103,14 +104,14 @@ class Work(models.Model):
 
 
 class Message(Work):
-    """A task in the line: ready, or leased to a worker."""
+    """A job that is ready to run, or leased to a worker."""
 
     position = models.BigIntegerField(_("position"), db_default=NextPosition())
     suspect = models.BooleanField(_("suspect"), db_default=False)
     started = models.BooleanField(_("started"), db_default=False)
     discard_requested = models.BooleanField(_("discard requested"), db_default=False)
     leased_until = models.DateTimeField(_("leased until"), null=True)
-    # Since when it stands in the line: `enqueued_at` of one that was delayed or redriven says nothing about its wait.
+    # When the job last became ready. For a delayed or redriven job, `enqueued_at` would overstate the wait.
     ready_at = models.DateTimeField(_("in line since"), db_default=ClockTimestamp())
     claimed_at = models.DateTimeField(_("claimed at"), null=True)
     worker = models.UUIDField(_("worker"), null=True)
@@ -125,7 +126,7 @@ class Message(Work):
             ("hand_back_job", _("Can hand back jobs")),
             ("run_job_now", _("Can run jobs before their time")),
         ]
-        # No index may contain lease, delivery or attempts: a claim would no longer be a HOT update.
+        # Do not index the lease, delivery or attempts columns: a claim would no longer be a heap-only (HOT) update.
         indexes = [
             models.Index(fields=["queue", "priority", "suspect", "position"], name="pgbus_messages_line"),
             members_index("pgbus_messages_batch"),
@@ -134,7 +135,7 @@ class Message(Work):
 
 
 class Delayed(Work):
-    """A task that waits for its time: scheduled, to be tried again, or snoozed."""
+    """A job that is not due yet because it is scheduled for later, waiting for a retry, or snoozed."""
 
     class Reason(models.TextChoices):
         SCHEDULED = "scheduled", _("scheduled")
@@ -158,7 +159,7 @@ class Delayed(Work):
 
 
 class Archived(Work):
-    """What finished: succeeded, discarded by a person, or skipped since another delivery of the event did it."""
+    """A finished job: it succeeded, was discarded, or was skipped because another job handles the same event."""
 
     class Outcome(models.TextChoices):
         SUCCEEDED = "succeeded", _("succeeded")
@@ -185,7 +186,7 @@ class Archived(Work):
 
 
 class DeadLetter(Work):
-    """A task that gave up, with its reason."""
+    """A job that failed and will not be retried unless an operator redrives it."""
 
     class Reason(models.TextChoices):
         EXHAUSTED = "exhausted", _("no attempts left")
@@ -214,7 +215,7 @@ class DeadLetter(Work):
 
 
 class QueueState(models.Model):
-    """What a person decided about a queue."""
+    """Whether a queue is paused, since when, and by whom."""
 
     queue = models.CharField(_("queue"), max_length=200, primary_key=True)
     paused_at = models.DateTimeField(_("paused at"), null=True)
@@ -232,7 +233,7 @@ class QueueState(models.Model):
 
 
 class Level(models.Model):
-    """A part of the line that has been used: workers look there (semantics 2.1)."""
+    """A used combination of queue, priority and suspect flag. Workers read these rows to learn where to claim."""
 
     pk = models.CompositePrimaryKey("queue", "priority", "suspect")
     queue = models.CharField(max_length=200)

@@ -1,4 +1,4 @@
-"""What a worker process knows about leases that its supervisor renewed while a C call held the GIL."""
+"""Let a worker process account for the leases that its supervisor renewed while a C call held the worker's GIL."""
 
 from __future__ import annotations
 
@@ -6,18 +6,23 @@ import math
 from collections.abc import Callable, Sequence
 
 
-def _never() -> tuple[float, float]:
+def _no_renewals() -> tuple[float, float]:
     return math.inf, -math.inf
 
 
-# Returns the latest unbroken series of renewals: when the first was committed and when the last was sent, by the
-# monotonic clock. A supervised worker process replaces it.
-series: Callable[[], tuple[float, float]] = _never
-# Tells the supervisor which stream leases a group holds, so that it can renew them. Replaced likewise.
+# Returns two monotonic times for the supervisor's latest unbroken series of renewals: when the first was committed and
+# when the last was sent. A supervised worker process replaces this default.
+series: Callable[[], tuple[float, float]] = _no_renewals
+# Reports a consumer group's stream leases to the supervisor, so that it can renew them. A supervised worker process
+# replaces this default too.
 report_ranges: Callable[[str, Sequence[object]], None] = lambda group, leases: None  # noqa: E731
 
 
 def last_confirmed(confirmed_at: float, lease: float) -> float:
-    """Return when a lease was last renewed by anyone. The supervisor's renewals count only if they began in time."""
+    """
+    Return when a lease was last renewed, either by this process or by its supervisor.
+
+    The supervisor's renewals count only if the first of them was committed before the lease expired.
+    """
     first, last = series()
     return max(confirmed_at, last) if first <= confirmed_at + lease else confirmed_at

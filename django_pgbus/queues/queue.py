@@ -1,4 +1,4 @@
-"""The verbs of the line: thin names over `sql.py`, for the transitions in `tasks/lifecycle.py`."""
+"""Queue name validation, and thin wrappers around the SQL statements that `tasks.lifecycle` uses."""
 
 from __future__ import annotations
 
@@ -14,47 +14,50 @@ from django_pgbus.postgres.arrays import texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Token
 
-MAX_NAME: Final = 200
-FRONT: Final = 5_000  # rows of a level in which to look for what a process holds
-RESERVED: Final = frozenset("*,;:!")
-CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-RELEASED: Final = "A person released its slot while this attempt ran or was silent; the job runs again."
-LOST: Final = "The worker process ended or fell silent while this attempt ran."
+MAX_NAME_LENGTH: Final = 200
+MAX_HELD_SCAN_ROWS: Final = 5_000  # rows per level that `held_by` searches
+RESERVED_CHARACTERS: Final = frozenset("*,;:!")
+CONTROL_CHARACTERS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+# Stored in a job's error history, in place of a traceback.
+SLOT_RELEASED_MESSAGE: Final = (
+    "An operator released the job's concurrency slot during this attempt, so the job was requeued."
+)
+WORKER_LOST_MESSAGE: Final = "The worker process exited or stopped responding during this attempt."
 
 
 def check_name(name: object) -> str:
-    """Return the name of a queue; raises InvalidQueue saying what is wrong with it."""
+    """Return the queue name if it is valid. Otherwise raise InvalidQueue with the reason."""
     if not isinstance(name, str):
-        raise InvalidQueue(f"A queue's name is a text, not a {type(name).__name__}.")
-    if problem := _problem(name):
+        raise InvalidQueue(f"A queue name must be a string, got {type(name).__name__}.")
+    if problem := _name_problem(name):
         raise InvalidQueue(f"The queue name {name[:50]!r} {problem}.")
     return name
 
 
 @lru_cache(maxsize=256)
-def _problem(name: str) -> str | None:
+def _name_problem(name: str) -> str | None:
     if not name:
-        return "is empty"
-    if len(name) > MAX_NAME:
-        return f"is longer than {MAX_NAME} characters"
-    if CONTROL.search(name):
-        return "contains a control character or half of a surrogate pair"
+        return "must not be empty"
+    if len(name) > MAX_NAME_LENGTH:
+        return f"must have at most {MAX_NAME_LENGTH} characters, got {len(name)}"
+    if CONTROL_CHARACTERS.search(name):
+        return "must not contain control characters or unpaired surrogates"
     if name != name.strip():
-        return "begins or ends with white space"
-    if reserved := sorted(set(name) & RESERVED):
-        return f"contains {reserved[0]!r}, which has a meaning in `runworker --queues`"
+        return "must not begin or end with whitespace"
+    if reserved := sorted(set(name) & RESERVED_CHARACTERS):
+        return f"must not contain {reserved[0]!r}, which is reserved for the syntax of `runworker --queues`"
     return None
 
 
-def send(queue: str, priority: int, task: str, backend: str, payload: str) -> Any:
-    """Put one message into the line and return (id, position, microseconds since 1970)."""
+def send(queue: str, priority: int, task: str, backend: str, payload: str) -> tuple[int, int, int]:
+    """Insert one ready job, and return (id, position, enqueued_at in microseconds since 1970)."""
     return sql.SEND.tuples(queue=queue, priority=priority, task=task, backend=backend, payload=payload)[0]
 
 
 def send_many(
     queue: str, priority: int, task: str, backend: str, payloads: Sequence[str], batch: int | None = None
-) -> list[tuple[Any, ...]]:
-    """Put messages into the line and return (id, position, microseconds since 1970) of each, in their order."""
+) -> list[tuple[int, int, int]]:
+    """Insert one ready job per payload, and return (id, position, enqueued_at in microseconds) in the same order."""
     rows = sql.SEND_MANY.tuples(
         queue=queue, priority=priority, task=task, backend=backend, payloads=texts(payloads), batch=batch
     )
@@ -70,7 +73,7 @@ def send_later(
     due: datetime | timedelta,
     batch: int | None = None,
 ) -> list[Any]:
-    """Put messages among the delayed and return (id, position or None, enqueued_at, due_in) of each."""
+    """Insert jobs that run at `due`. Return (id, position, enqueued_at, due_in) rows; a delayed job has no position."""
     return sql.SEND_LATER.rows(
         queue=queue,
         priority=priority,
@@ -84,15 +87,19 @@ def send_later(
 
 
 def held_by(worker: UUID) -> list[Token]:
-    """Return the tokens of what this process holds among the first of each level; the rest waits for its lease."""
-    return sql.HELD_BY.tuples(worker=worker, limit=FRONT)
+    """
+    Return the tokens of the jobs that a worker process has leased.
+
+    Only the front of each level is searched. A job further back is requeued later, when its lease expires.
+    """
+    return sql.HELD_BY.tuples(worker=worker, limit=MAX_HELD_SCAN_ROWS)
 
 
 def pause(queue: str, by: str = "") -> None:
-    """Stop claims from a queue within a second; what runs finishes. Locks: queue_states."""
+    """Pause a queue. Workers stop claiming from it within a second, and running jobs finish. Locks: queue_states."""
     sql.PAUSE.count(queue=check_name(queue), by=by[:200])
 
 
 def resume(queue: str) -> bool:
-    """Let a paused queue be claimed from again and return whether it was paused. Locks: queue_states."""
+    """Resume a queue, and return True if it was paused. Locks: queue_states."""
     return sql.RESUME.count(queue=check_name(queue)) > 0

@@ -1,8 +1,9 @@
 """
-Read-only numbers of the queues, for people: admin, metrics and MCP all read these.
+Read-only queue statistics for the admin, the metrics and the MCP server.
 
-Counts are exact up to `LIMIT` per level or queue, and from ten of them on up to their share of `BUDGET`; beyond it
-they say so. No number here makes anybody wait for a scan of a million rows.
+Counting is bounded, so no query here scans a million rows. A count is exact up to `LIMIT` rows per level or queue. With
+more than ten levels or queues, the cap is an equal share of `BUDGET` instead. A count that reaches its cap has `more`
+set.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from django_pgbus.queues import stats_sql
 LIMIT: Final = 10_000
 BUDGET: Final = 100_000
 MOST_QUEUES: Final = 1_000
-READ: Final = 20_000  # rows of delayed jobs, whose reason stands in no index
+DELAYS_BUDGET: Final = 20_000  # row budget of `delays`; smaller than `BUDGET` because the reason column is not indexed
 
 
 @dataclass(frozen=True, slots=True)
 class Count:
-    """A number of rows; with `more` there are at least so many."""
+    """A row count. If `more` is set, counting stopped early and `number` is a lower bound."""
 
     number: int
     more: bool = False
@@ -39,7 +40,7 @@ class Count:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueueStats:
-    """One queue now. `oldest_ready` and `next_due` are in seconds; `next_due` below 0 is overdue."""
+    """The current state of one queue. `oldest_ready` and `next_due` are in seconds; a negative `next_due` means overdue."""
 
     name: str
     ready: Count
@@ -53,13 +54,13 @@ class QueueStats:
 
     @property
     def paused(self) -> bool:
-        """Return whether nothing is claimed from it."""
+        """Return True if the queue is paused."""
         return self.paused_at is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delays:
-    """Of the delayed jobs of one queue: which are due, and which wait for their next attempt."""
+    """How many delayed jobs of one queue are already due, and how many are waiting for a retry."""
 
     due: Count
     retrying: Count
@@ -67,7 +68,7 @@ class Delays:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Totals:
-    """All queues together; `oldest_ready` leaves out paused ones, whose wait is wanted."""
+    """The sums over all queues. `oldest_ready` ignores paused queues, where jobs are expected to wait."""
 
     ready: Count
     running: Count
@@ -79,7 +80,7 @@ class Totals:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pause:
-    """Since when a queue is paused, and who paused it."""
+    """When a queue was paused, and by whom."""
 
     at: datetime
     by: str
@@ -87,26 +88,26 @@ class Pause:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pauses:
-    """The paused queues, and the database's clock when it was asked."""
+    """The paused queues, with the database's time of the query."""
 
     now: datetime
     queues: Mapping[str, Pause]
 
 
 def queues() -> list[QueueStats]:
-    """Return every queue that has been used, holds anything or was decided about, by name."""
-    return [_queue(row) for row in stats_sql.QUEUES.rows(limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
+    """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
+    return [_queue_stats(row) for row in stats_sql.QUEUES.rows(limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
 
 
 def totals(of: Iterable[QueueStats]) -> Totals:
     """Return the sums over queues."""
-    nothing = Count(0)
+    zero = Count(0)
     of = list(of)
     return Totals(
-        ready=sum((queue.ready for queue in of), nothing),
-        running=sum((queue.running for queue in of), nothing),
-        delayed=sum((queue.delayed for queue in of), nothing),
-        dead=sum((queue.dead for queue in of), nothing),
+        ready=sum((queue.ready for queue in of), zero),
+        running=sum((queue.running for queue in of), zero),
+        delayed=sum((queue.delayed for queue in of), zero),
+        dead=sum((queue.dead for queue in of), zero),
         oldest_ready=max(
             (queue.oldest_ready for queue in of if queue.oldest_ready is not None and not queue.paused), default=None
         ),
@@ -115,8 +116,8 @@ def totals(of: Iterable[QueueStats]) -> Totals:
 
 
 def delays() -> dict[str, Delays]:
-    """Return by queue, where there are any, how many delayed jobs are due and how many are retries."""
-    rows = stats_sql.DELAYS.rows(limit=LIMIT, budget=READ, most=MOST_QUEUES)
+    """Return the due and retrying counts for each queue that has delayed jobs."""
+    rows = stats_sql.DELAYS.rows(limit=LIMIT, budget=DELAYS_BUDGET, most=MOST_QUEUES)
     return {
         row.queue: Delays(due=_count(row.due, row.of_queue), retrying=Count(row.retrying, row.number > row.of_queue))
         for row in rows
@@ -124,39 +125,39 @@ def delays() -> dict[str, Delays]:
 
 
 def names(most: int = MOST_QUEUES) -> list[str]:
-    """Return the names of the queues that are known."""
+    """Return the sorted names of all known queues, at most `most` of them."""
     return [row.queue for row in stats_sql.NAMES.rows(most=most)]
 
 
 def pauses() -> Pauses:
-    """Return which queues are paused now."""
+    """Return the queues that are currently paused."""
     rows = stats_sql.PAUSES.rows(most=MOST_QUEUES)
     paused = {row.queue: Pause(at=row.paused_at, by=row.paused_by) for row in rows if row.queue is not None}
     return Pauses(now=rows[0].now, queues=paused)
 
 
 def died(seconds: float, limit: int = LIMIT) -> Count:
-    """Return how many dead letters of the last `seconds` are there."""
+    """Count the dead letters that were created in the last `seconds` seconds and still exist."""
     return _count(stats_sql.DIED.row(seconds=seconds, limit=limit).number, limit)
 
 
 def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # noqa: FBT001
-    """Return how many ready jobs of a queue go before the one at `position`."""
+    """Count the ready jobs in a queue that workers will claim before the job at `position`."""
     row = stats_sql.AHEAD.row(queue=queue, priority=priority, suspect=suspect, position=position, limit=LIMIT)
     return _count(row.number)
 
 
 def running_ids() -> list[int]:
-    """Return the ids of what is leased to a worker, at most `LIMIT`, looked for in the front of each level."""
+    """Return the ids of up to `LIMIT` leased jobs. Only the front of each level is searched."""
     return [row.id for row in stats_sql.RUNNING.rows(limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
 
 
 def soonest_ids(reason: str) -> list[int]:
-    """Return the ids of what is delayed for this reason, among the first due of each queue."""
+    """Return the ids of jobs delayed for `reason`. Only the jobs that are due first in each queue are searched."""
     return [row.id for row in stats_sql.SOONEST.rows(reason=reason, limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
 
 
-def _queue(row: Any) -> QueueStats:
+def _queue_stats(row: Any) -> QueueStats:
     return QueueStats(
         name=row.queue,
         ready=_count(row.placed - row.running, row.of_level, more=row.more),
@@ -171,5 +172,5 @@ def _queue(row: Any) -> QueueStats:
 
 
 def _count(number: int, most: int = LIMIT, *, more: bool = False) -> Count:
-    """Return a count of rows of which one more than `most` were looked for."""
+    """Build a Count from a query that read up to `most` + 1 rows. The extra row shows that there are more."""
     return Count(min(number, most), True) if more or number > most else Count(number)

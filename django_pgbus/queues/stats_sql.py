@@ -1,14 +1,14 @@
 """
-The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows.
+The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Queues are found by loose index scans, one probe per queue or level, however many rows stand in it. What may be looked
-at (`budget`) is shared out among them, so that a hundred deep queues take no longer than one.
+Queues are found with loose index scans, which cost one probe per queue or level however many jobs there are. The row
+budget (`budget`) is divided among the queues, so that a hundred long queues take no longer than one.
 """
 
 from django_pgbus.postgres import Statement
 
-# What runs stands in front of what is ready: whoever works takes the lowest positions, and whoever returns gets a new
-# one. So a few rows of each level are read, and the others counted in the index.
+# Running jobs are at the front of their level, because workers claim the lowest positions and a requeued job gets a new
+# one. So only the first rows of each level are read from the table, and the rest are counted in the index.
 QUEUES = Statement(
     sql="""
     WITH RECURSIVE line AS (
@@ -237,7 +237,7 @@ NAMES = Statement(
     """
 )
 
-# One row at least, for the clock.
+# Returns at least one row, so that the caller gets the database's time even if no queue is paused.
 PAUSES = Statement(
     sql="""
     SELECT clock.now, state.queue, state.paused_at, state.paused_by
@@ -252,7 +252,7 @@ PAUSES = Statement(
     """
 )
 
-# How many ready ones a worker of this queue would take first.
+# Counts the ready jobs that a worker on this queue would claim before the given job.
 AHEAD = Statement(
     sql="""
     SELECT count(*) AS number
@@ -284,7 +284,7 @@ AHEAD = Statement(
     """
 )
 
-# No index may tell who is leased, so the front of each level is looked at.
+# The lease column is not indexed (see `Message.Meta`), so this searches the front of each level for leased jobs.
 RUNNING = Statement(
     sql="""
     WITH RECURSIVE line AS (
@@ -329,7 +329,8 @@ RUNNING = Statement(
     """
 )
 
-# A retry is due within minutes: it stands among the first of its queue.
+# Searches only the jobs that are due first in each queue. Retries are normally due within minutes, so they are among
+# those.
 SOONEST = Statement(
     sql="""
     WITH RECURSIVE later AS (
@@ -372,7 +373,7 @@ SOONEST = Statement(
     """
 )
 
-# Whatever is due, or is tried again within minutes, stands among the first of its queue.
+# Reads only the jobs that are due first in each queue. Overdue jobs, and retries due within minutes, are among those.
 DELAYS = Statement(
     sql="""
     WITH RECURSIVE later AS (

@@ -1,4 +1,4 @@
-"""Repairs and retention of the queues, each bounded; correct too when two processes run one at the same time."""
+"""Periodic repair and retention for the queues. Each sweep has a row limit and is safe to run in two processes at once."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues import delayed, sql, wake
 from django_pgbus.queues.message import Level
 
-BATCH: Final = 1000
+BATCH: Final = 1000  # rows per sweep
 
 
 def find_levels() -> int:
     """
-    Write levels that nobody announced (psql, a producer that died in between) and return how many were new.
+    Register the levels of all jobs in the messages table, and return how many level rows were added or refreshed.
+
+    A level can be missing if a job was inserted with raw SQL, or if its producer died right after the commit.
 
     Locks: levels.
     """
@@ -21,7 +23,7 @@ def find_levels() -> int:
 
 
 def move_forgotten() -> int:
-    """Move due messages of queues that no worker serves and return how many. Locks: delayed (skipping)."""
+    """Make due jobs ready, including those in queues without a worker. Return the count. Locks: delayed (skipping)."""
     queues = [row.queue for row in sql.FIND_DELAYED_QUEUES.rows()]
     moved = delayed.move_due(queues, BATCH)
     wake.wake_for(moved)
@@ -29,15 +31,23 @@ def move_forgotten() -> int:
 
 
 def forget_levels() -> int:
-    """Forget levels unused for a day and return how many. Locks: levels (skipping)."""
+    """Delete empty levels that have not been used for a day, and return the count. Locks: levels (skipping)."""
     return sql.FORGET_LEVELS.count(limit=BATCH)
 
 
 def purge_archive() -> int:
-    """Delete a batch of what finished before `ARCHIVE_RETENTION` and return how many. Locks: archive (skipping)."""
+    """
+    Delete up to `BATCH` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
+
+    Locks: archive (skipping).
+    """
     return sql.PURGE_ARCHIVE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=BATCH)
 
 
 def purge_dead_letters() -> int:
-    """Delete a batch of what died before `DEAD_LETTER_RETENTION` and return how many. Locks: dead_letters (skipping)."""
+    """
+    Delete up to `BATCH` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
+
+    Locks: dead_letters (skipping).
+    """
     return sql.PURGE_DEAD_LETTERS.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=BATCH)

@@ -1,8 +1,9 @@
 """
-Waking workers, after commit and never inside it.
+Notify workers of new jobs, always after the commit.
 
-NOTIFY in the writing transaction makes all commits of the cluster queue behind one lock. The hook is a plain
-function, bound to the alias of the tables, and robust: its failure costs a poll, never the caller's request.
+A NOTIFY inside the writing transaction would make such commits queue behind one cluster-wide lock. The notification is
+therefore sent from a robust `on_commit` hook on the pgbus database alias. If the hook fails, the caller's request still
+succeeds, and workers find the job with their next poll.
 """
 
 from __future__ import annotations
@@ -21,53 +22,59 @@ from django_pgbus.postgres.after_commit import hook_of
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Level
 
-# A woken worker that finds nothing more keeps looking for a little longer than this.
+# A process sends at most one NOTIFY per queue and priority in this interval. A notified worker keeps polling for a
+# little longer than this, to find the jobs whose notification was suppressed.
 COALESCE: Final = 0.050  # seconds
-REANNOUNCE: Final = 60.0  # seconds
+# A process writes the row of a level that it uses at most this often.
+LEVEL_CACHE_SECONDS: Final = 60.0
 
 
 class _Sent:
-    """What this process said lately: not a promise, only a saving."""
+    """The notifications and levels that this process sent recently. It only avoids repeats, so it is safe to clear."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
-        self.woken: dict[tuple[str | int, ...], float] = {}
-        self.announced: dict[Level, float] = {}
-        self.server: str | None = None  # that answered the last NOTIFY
+        self.notified_at: dict[tuple[str | int, ...], float] = {}
+        self.registered_at: dict[Level, float] = {}
+        self.server: str | None = None  # identifies the database server that ran the last NOTIFY
 
     def should_wake(self, key: tuple[str | int, ...], now: float) -> bool:
         with self.lock:
-            if now - self.woken.get(key, -1.0) < COALESCE:
+            if now - self.notified_at.get(key, -1.0) < COALESCE:
                 return False
-            if len(self.woken) > 10_000:
-                self.woken.clear()
-            self.woken[key] = now
+            if len(self.notified_at) > 10_000:
+                self.notified_at.clear()
+            self.notified_at[key] = now
             return True
 
-    def unannounced(self, levels: Iterable[Level], now: float) -> list[Level]:
-        return [level for level in levels if now - self.announced.get(level, -REANNOUNCE) >= REANNOUNCE]
+    def not_registered(self, levels: Iterable[Level], now: float) -> list[Level]:
+        return [
+            level
+            for level in levels
+            if now - self.registered_at.get(level, -LEVEL_CACHE_SECONDS) >= LEVEL_CACHE_SECONDS
+        ]
 
-    def note_announced(self, levels: Iterable[Level], now: float) -> None:
-        if len(self.announced) > 10_000:
-            self.announced.clear()
-        self.announced.update((level, now) for level in levels)
+    def record_registered(self, levels: Iterable[Level], now: float) -> None:
+        if len(self.registered_at) > 10_000:
+            self.registered_at.clear()
+        self.registered_at.update((level, now) for level in levels)
 
 
 _sent = _Sent()
 
 
 def forget_announced() -> None:
-    """Announce each level anew: the rows of what was announced may be gone."""
-    _sent.announced.clear()
+    """Clear the cache of registered levels, so that each is written again. Call this when their rows may have been lost."""
+    _sent.registered_at.clear()
 
 
 def should_wake(key: tuple[str | int, ...], now: float) -> bool:
-    """Return whether nobody in this process has woken for this key in the last 50 ms, and note it."""
+    """Return True, and record the time, unless this process has notified for this key in the last `COALESCE` seconds."""
     return _sent.should_wake(key, now)
 
 
-class _Hook:
-    """What one transaction has to say once it is committed."""
+class _NotifyWorkersHook:
+    """The levels and due times that one transaction notifies workers of after its commit."""
 
     __slots__ = ("began", "levels", "soonest", "spoken")
 
@@ -75,45 +82,48 @@ class _Hook:
         self.spoken = False
         self.began = time.monotonic()
         self.levels: dict[Level, int] = {}
-        self.soonest: dict[str, float] = {}  # by the monotonic clock: the transaction may last
+        # monotonic due time per queue; not a delay, because the transaction may be long
+        self.soonest: dict[str, float] = {}
 
     def speak(self) -> None:
-        """Announce and wake; registered as a bound method, since Django logs a failing hook by its name."""
+        """Register the levels and notify workers. This is a method because Django logs a failing hook by its name."""
         self.spoken = True
         now = time.monotonic()
         due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
-        _speak(self.levels, due_in, coalesced=now - self.began < COALESCE)
+        _register_and_notify(self.levels, due_in, coalesced=now - self.began < COALESCE)
 
 
-def _speak(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
+def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
     now = time.monotonic()
     announce(levels)
-    notes: list[list[Any]] = [
+    notifications: list[list[Any]] = [
         ["ready", *level, position]
         for level, position in levels.items()
         if position and (should_wake(level[:2], now) or not coalesced)
     ]
-    notes += [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
-    if notify(notes):
+    notifications += [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
+    if notify(notifications):
         announce(levels)
 
 
 def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) -> None:
     """
-    Wake workers once the caller's transaction is committed.
+    Notify workers after the caller's transaction commits.
 
-    `levels` gives the lowest new position of each level (0: announce it only), `due` the seconds until the next
-    delayed task of a queue. Where Django runs no hooks, polls find the work.
+    With autocommit off, Django runs no commit hooks, and workers find the jobs by polling instead.
+
+    levels: the lowest new position in each level. 0 registers the level without notifying.
+    due: for each queue, the seconds until its earliest new delayed job is due.
     """
     connection = connections[database()]
     if not connection.in_atomic_block:
         if connection.get_autocommit():
-            try:  # As robustly as Django calls a hook, and at a third of the price.
-                _speak(levels, due or {})
+            try:  # Equivalent to on_commit(robust=True), at a third of the cost.
+                _register_and_notify(levels, due or {})
             except Exception as error:
                 signals.wake_failed.send_robust(sender=None, exception=error)
         return
-    hook = hook_of(connection, _Hook)
+    hook = hook_of(connection, _NotifyWorkersHook)
     for level, position in levels.items():
         known = hook.levels.get(level, 0)
         hook.levels[level] = min(position, known) if position and known else position or known
@@ -123,32 +133,34 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
 
 
 def announce(levels: Iterable[Level]) -> None:
-    """Write levels that this process has not announced lately."""
+    """Register levels in the levels table, skipping those that this process registered recently."""
     now = time.monotonic()
-    if new := _sent.unannounced(levels, now):
+    if new := _sent.not_registered(levels, now):
         write_levels(new)
-        if not connections[database()].in_atomic_block:  # A test's transaction, which is rolled back.
-            _sent.note_announced(new, now)
+        # Inside a transaction (as in a TestCase) the rows may be rolled back, so do not cache them.
+        if not connections[database()].in_atomic_block:
+            _sent.record_registered(new, now)
 
 
 def write_levels(levels: Iterable[Level]) -> int:
-    """Write levels and return how many were new or had not been seen for a while. Locks: levels."""
+    """Insert or refresh level rows, and return how many were new or over ten minutes old. Locks: levels."""
     queues, priorities, suspects = zip(*levels, strict=True) if (levels := list(levels)) else ((), (), ())
-    return sql.ANNOUNCE_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
+    return sql.REGISTER_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
 
 
-def notify(notes: list[list[Any]]) -> bool:
+def notify(notifications: list[list[Any]]) -> bool:
     """
-    Send notes to all workers: a name and numbers, never a payload.
+    Send notifications to all workers. A notification holds names and numbers, never a job's arguments.
 
-    Return whether a new server answered. It may lack levels that this process announced, so all are announced again.
+    Return True if the database has restarted or failed over since the last call. The new server may lack levels that
+    this process registered, so the cache of registered levels is cleared.
     """
-    if not notes:
+    if not notifications:
         return False
-    if len(notes) == 1:
-        rows = sql.NOTIFY_ONE.tuples(note=json.dumps(notes[0]))
+    if len(notifications) == 1:
+        rows = sql.NOTIFY_ONE.tuples(note=json.dumps(notifications[0]))
     else:
-        rows = sql.NOTIFY.tuples(notes=[json.dumps(note) for note in notes])
+        rows = sql.NOTIFY.tuples(notes=[json.dumps(notification) for notification in notifications])
     server = rows[0][-1]
     before, _sent.server = _sent.server, server
     if is_new := before not in {None, server}:
@@ -157,7 +169,7 @@ def notify(notes: list[list[Any]]) -> bool:
 
 
 def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
-    """Announce and wake for (queue, priority, suspect, position) rows that are committed already."""
+    """Register levels and notify workers, given the (queue, priority, suspect, position) of already committed jobs."""
     lowest: dict[Level, int] = {}
     for queue, priority, suspect, position in rows:
         level = Level(queue, priority, suspect)
@@ -168,19 +180,19 @@ def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
 
 
 def wakes_for_delay(seconds: float) -> bool:
-    """Return whether a task due in so many seconds might be missed by sleeping workers."""
+    """Return True if a job is due so soon that workers need a notification, because their next poll could be too late."""
     return seconds < get_settings().POLL_INTERVAL * 2
 
 
 def wake_after_commit(rows: Iterable[tuple[str, int, bool, int]]) -> None:
-    """Do `wake_for` once the caller's transaction, if there is one, is committed."""
+    """Call `wake_for` after the caller's transaction commits, or now if there is no transaction."""
     rows = list(rows)
     if rows:
         once_committed(lambda: wake_for(rows))
 
 
 def once_committed(call: Callable[[], object]) -> None:
-    """Call once the caller's transaction is committed; never where Django runs no hooks (autocommit is off)."""
+    """Run `call` after the caller's transaction commits. Do nothing with autocommit off, where Django runs no hooks."""
     connection = connections[database()]
     if connection.in_atomic_block or connection.get_autocommit():
         transaction.on_commit(call, using=connection.alias, robust=True)

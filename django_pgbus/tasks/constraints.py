@@ -1,8 +1,8 @@
 """
-What must hold while a task runs, as it travels with its message.
+The constraints of one job: its uniqueness key, its concurrency limit, and whether it runs an idempotent event handler.
 
-Computed once, at enqueue, from what is declared and from the arguments as the worker will see them; written as JSON beside
-the payload and carried wherever the message goes. A task that declares nothing carries nothing.
+They are computed once, at enqueue, from the task's decorators and from the arguments as the worker will receive them.
+They are stored as JSON in the job's `constraints` column, which is NULL for a job without constraints.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from django_pgbus.uniqueness.policy import STRATEGIES, Unique
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BoundKey:
-    """The uniqueness key of one task: `name` is what people see, where the key is hashed or contains a secret."""
+    """The uniqueness key of one job. `name` is the display name if the key is hashed or contains a secret, else empty."""
 
     key: str
     name: str
@@ -38,7 +38,7 @@ class BoundKey:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BoundLimit:
-    """The limited key of one task; `to` and `duration` (seconds) as declared when it was enqueued."""
+    """The concurrency key of one job, with the limit (`to`) and `duration` in seconds that were declared at enqueue."""
 
     key: str
     name: str
@@ -48,39 +48,39 @@ class BoundLimit:
 
     @property
     def terms(self) -> Terms:
-        """Return what was declared when it was enqueued."""
+        """Return the limit as it was declared when the job was enqueued."""
         return Terms(name=self.name, to=self.to, duration=self.duration)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Constraints:
-    """What one task carries."""
+    """The constraints that are stored with one job."""
 
     unique: BoundKey | None = None
     limit: BoundLimit | None = None
-    idempotent: bool = False  # a handler's copy of an event, of which one run counts
+    idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
 
     @property
     def at_entrance(self) -> bool:
-        """Return whether it needs something to be let in."""
+        """Return True if the job is unique or limited, and so must go through admission when it is enqueued."""
         return self.unique is not None or self.limit is not None
 
     @property
     def while_executing(self) -> BoundKey | None:
-        """Return the key that a delivery needs to run, if there is one."""
+        """Return the uniqueness key that a worker must acquire before it runs the job, or None."""
         return self.unique if self.unique and self.unique.strategy == "while_executing" else None
 
     @property
     def until_executed(self) -> BoundKey | None:
-        """Return the key that is taken at enqueue, if there is one."""
+        """Return the uniqueness key that is acquired when the job is enqueued, or None."""
         return self.unique if self.unique and self.unique.strategy == "until_executed" else None
 
     def name_of(self, key: str) -> str:
-        """Return what people see of one of its stored keys."""
+        """Return the display name for one of the job's stored keys."""
         return next((part.name for part in (self.unique, self.limit) if part and part.key == key and part.name), key)
 
     def text(self) -> str | None:
-        """Return them as they are stored: None for a task that is not constrained."""
+        """Return the JSON to store with the job, or None if it has no constraints."""
         parts = {
             name: {field: getattr(part, field) for field in part.__slots__}
             for name, part in (("unique", self.unique), ("limit", self.limit))
@@ -94,30 +94,30 @@ class Constraints:
 @lru_cache(maxsize=4096)
 def read(text: str) -> Constraints:
     """
-    Return what a message carries; raises ValueError for what no version of ours has written.
+    Parse a job's stored constraints. Raise ValueError if they are invalid.
 
-    Fields that are not known are passed over: during a rolling deploy a newer version may write more.
+    Unknown fields are ignored, because a newer version may write additional ones during a rolling deploy.
     """
     parts = json.loads(text)
     if not isinstance(parts, dict):
-        raise ValueError("The stored constraints are no object.")
+        raise ValueError(f"The job's stored constraints must be a JSON object, got {type(parts).__name__}.")
     unique, limit = parts.get("unique"), parts.get("limit")
     return Constraints(
-        unique=_key_in(unique) if unique is not None else None,
-        limit=_limit_in(limit) if limit is not None else None,
+        unique=_parse_key(unique) if unique is not None else None,
+        limit=_parse_limit(limit) if limit is not None else None,
         idempotent=parts.get("idempotent") is True,
     )
 
 
-def _key_in(part: Any) -> BoundKey:
+def _parse_key(part: Any) -> BoundKey:
     match part:
         case {"key": str(key), "name": str(name), "strategy": str(strategy), "on_conflict": str(on_conflict)}:
             if why_unusable(key) is None and strategy in STRATEGIES and on_conflict in ON_UNIQUE_CONFLICT:
                 return BoundKey(key=key, name=name, strategy=strategy, on_conflict=on_conflict)
-    raise ValueError("The stored uniqueness key cannot be read.")
+    raise ValueError("The job's stored uniqueness key has a missing or invalid field.")
 
 
-def _limit_in(part: Any) -> BoundLimit:
+def _parse_limit(part: Any) -> BoundLimit:
     match part:
         case {"key": str(key), "name": str(name), "to": int(to), "duration": int() | float() as duration, **rest}:
             on_conflict = rest.get("on_conflict")
@@ -128,11 +128,11 @@ def _limit_in(part: Any) -> BoundLimit:
                 and on_conflict in ON_LIMIT_CONFLICT
             ):
                 return BoundLimit(key=key, name=name, to=to, duration=float(duration), on_conflict=str(on_conflict))
-    raise ValueError("The stored limit cannot be read.")
+    raise ValueError("The job's stored concurrency limit has a missing or invalid field.")
 
 
 def of(text: str | None) -> Constraints:
-    """Return what a message carries, for one that may carry nothing."""
+    """Parse a job's `constraints` column, which may be NULL. Raise ValueError if it is invalid."""
     return read(text) if text is not None else NONE
 
 
@@ -140,7 +140,7 @@ NONE = Constraints()
 
 
 def readable(text: str | None) -> Constraints:
-    """Return what a message carries, nothing if it was damaged by hand: the executor finds out, and fails the attempt."""
+    """Like `of`, but treat invalid constraints as none. The executor detects them later and fails the attempt."""
     try:
         return of(text)
     except Exception:
@@ -153,42 +153,45 @@ def declares_any(task: AnyTask) -> bool:
 
 
 def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Constraints:
-    """Return the constraints of one call, whose arguments are as read back; raises InvalidKey."""
+    """Compute the constraints of one job from its JSON-decoded arguments. Raise InvalidKey if a key function fails."""
     unique: Unique | None = getattr(task, "unique", None)
     limit: Limit | None = getattr(task, "limit", None)
-    made = Constraints()
+    bound = Constraints()
     secrets = secrets_of(task, args, kwargs) if getattr(task, "sensitive", ()) else []
     if unique is not None:
-        key = _key_of(task, "ensures_uniqueness", unique.key, args, kwargs)
-        made = replace(
-            made,
+        key = _compute_key(task, "ensures_uniqueness", unique.key, args, kwargs)
+        bound = replace(
+            bound,
             unique=BoundKey(
-                key=stored(key), name=_name_of(key, secrets), strategy=unique.strategy, on_conflict=unique.on_conflict
+                key=stored(key),
+                name=_display_name(key, secrets),
+                strategy=unique.strategy,
+                on_conflict=unique.on_conflict,
             ),
         )
     if limit is not None:
-        key = _key_of(task, "limits_concurrency", limit.key, args, kwargs)
-        made = replace(
-            made,
+        key = _compute_key(task, "limits_concurrency", limit.key, args, kwargs)
+        bound = replace(
+            bound,
             limit=BoundLimit(
                 key=stored(key),
-                name=_name_of(key, secrets),
+                name=_display_name(key, secrets),
                 to=limit.to,
                 duration=limit.seconds,
                 on_conflict=limit.on_conflict,
             ),
         )
-    return made
+    return bound
 
 
-def _name_of(key: str, secrets: Sequence[Any]) -> str:
-    """Return what people see of a key; empty if that is the stored key."""
-    readable = shown(key) or key
-    masked = masked_key(readable, secrets) if secrets else readable
-    return shown(key) if masked == readable else masked
+def _display_name(key: str, secrets: Sequence[Any]) -> str:
+    """Return the display name of a key with secrets masked, or an empty string if the stored key can be shown as it is."""
+    unmasked = shown(key) or key
+    masked = masked_key(unmasked, secrets) if secrets else unmasked
+    return shown(key) if masked == unmasked else masked
 
 
-def _key_of(
+def _compute_key(
     task: AnyTask,
     decorator: Literal["ensures_uniqueness", "limits_concurrency"],
     function: Callable[..., str] | None,
@@ -202,53 +205,58 @@ def _key_of(
     except Exception as error:
         raise InvalidKey(
             f"The key of {decorator} on {task.module_path} could not be computed ({type(error).__name__}). "
-            "It is called with the task's own arguments, as JSON gives them back."
+            "The key function must accept the task's arguments, which it receives after a round trip through JSON."
         ) from error
     if problem := why_unusable(key):
         raise InvalidKey(
-            f"The key that {decorator} on {task.module_path} computed {problem}. "
-            f'Return a text that is not empty, as in key=lambda order_id: f"order-{{order_id}}".'
+            f"The key computed by {decorator} on {task.module_path} {problem}. "
+            f'The key function must return a non-empty string, as in key=lambda order_id: f"order-{{order_id}}".'
         )
     return key
 
 
-UNREADABLE = Terms(name="", to=1, duration=DURATION.total_seconds())
+FALLBACK_TERMS = Terms(name="", to=1, duration=DURATION.total_seconds())
 
 
 def terms_of(path: str, constraints: str) -> Terms:
     """
-    Return what this process's code declares for a parked task (semantics 4.8).
+    Return the limit to apply to a parked job. The code loaded in this process takes precedence over the stored limit.
 
-    Where the task cannot be imported here, what was declared when it was enqueued: it is let in, and its ImportError
-    tells. Where it declares no limit any more, none. One that cannot be read is let in alone: it fails as an attempt,
-    and stops nobody else.
+    - If the task cannot be imported here, use the stored limit. The job then fails with the import error when it runs.
+    - If the task no longer declares a limit, return terms without a limit.
+    - If the stored constraints are invalid, use a limit of 1. The job then fails its attempt instead of blocking
+      others.
     """
     try:
-        carried = read(constraints)
-    except Exception:  # damaged by hand
-        return UNREADABLE
-    return UNREADABLE if carried.limit is None else _declared_now(path, carried, carried.limit)
+        stored_constraints = read(constraints)
+    except Exception:  # The column was edited manually.
+        return FALLBACK_TERMS
+    return (
+        FALLBACK_TERMS
+        if stored_constraints.limit is None
+        else _current_terms(path, stored_constraints, stored_constraints.limit)
+    )
 
 
-def _declared_now(path: str, carried: Constraints, limit: BoundLimit) -> Terms:
+def _current_terms(path: str, stored_constraints: Constraints, limit: BoundLimit) -> Terms:
     try:
         task = find_task(path)
     except KeyboardInterrupt:
         raise
-    except BaseException:  # importing runs code of the project, which may even exit
+    except BaseException:  # Importing runs the project's code, which may even raise SystemExit.
         return limit.terms
     declared: Limit | None = getattr(task, "limit", None)
     if declared is None:
-        rest = replace(carried, limit=None).text()
+        rest = replace(stored_constraints, limit=None).text()
         return Terms(name="", to=None, duration=0.0, constraints=rest or "{}")
     return Terms(name=limit.name, to=declared.to, duration=declared.seconds)
 
 
-def as_declared_now(path: str, carried: Constraints) -> Constraints:
-    """Return what a task that enters again is bound to: its keys as computed once, its limit as declared by now."""
-    if carried.limit is None:
-        return carried
-    terms = _declared_now(path, carried, carried.limit)
+def as_declared_now(path: str, stored_constraints: Constraints) -> Constraints:
+    """Return the constraints for a redriven job: its original keys, with the limit that the task declares now."""
+    if stored_constraints.limit is None:
+        return stored_constraints
+    terms = _current_terms(path, stored_constraints, stored_constraints.limit)
     if terms.to is None:
-        return replace(carried, limit=None)
-    return replace(carried, limit=replace(carried.limit, to=terms.to, duration=terms.duration))
+        return replace(stored_constraints, limit=None)
+    return replace(stored_constraints, limit=replace(stored_constraints.limit, to=terms.to, duration=terms.duration))

@@ -1,4 +1,4 @@
-"""What a transition is given and what it says, as values."""
+"""The values that the functions of `tasks.lifecycle` take and return."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.constraints import NONE, Constraints
 
 
-# Not frozen, as Success below.
+# Not frozen, for speed: one instance is created per job.
 @dataclass(slots=True, kw_only=True)
 class NewWork:
-    """What is asked for: `payload` is the encoded arguments, `due` a moment or the time from now."""
+    """A job to enqueue. `payload` holds the encoded arguments, and `due` is either a timestamp or a delay from now."""
 
     task: str
     payload: str = field(repr=False)
@@ -21,23 +21,23 @@ class NewWork:
     backend: str = "default"
     due: datetime | timedelta | None = None
     constraints: Constraints = NONE
-    batch: int | None = None  # that it is a member of
-    id: int | None = None  # that it was given before it is stored
+    batch: int | None = None  # id of the batch that the job is a member of
+    id: int | None = None  # set if the job's id was allocated in advance
 
 
-# Not frozen, as Success below.
+# Not frozen, for speed: one instance is created per job.
 @dataclass(slots=True)
 class Enqueued:
-    """The id a task keeps for life, and when it got it by the database's clock."""
+    """The permanent id of an enqueued job, and its enqueue time by the database's clock."""
 
     id: int
     enqueued_at: datetime
 
 
-# Not frozen: one is made for each job, and freezing it takes longer than making it.
+# Not frozen, for speed: one instance is created per job, and a frozen dataclass takes over twice as long to create.
 @dataclass(slots=True, kw_only=True)
 class Success:
-    """A run that returned: `result` encoded, `ran_for` and `ended` in seconds of the monotonic clock."""
+    """A successful run. `result` is the encoded return value, `ran_for` is in seconds, `ended` is a monotonic time."""
 
     delivery: Delivery
     result: str = field(repr=False)
@@ -47,7 +47,7 @@ class Success:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PutOff:
-    """A run that failed and is tried again, or asked to be run later (`reason` is retry or snoozed)."""
+    """A run whose job runs again after `delay` seconds. `reason` is "retry" if it failed, or "snoozed"."""
 
     delivery: Delivery
     delay: float
@@ -59,7 +59,7 @@ class PutOff:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GaveUp:
-    """A task that is not tried again; `not_run` when the claim counted an attempt that never began."""
+    """A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted."""
 
     delivery: Delivery
     reason: str
@@ -71,20 +71,24 @@ class GaveUp:
 
 @dataclass(slots=True, kw_only=True)
 class HeldMessage:
-    """What a supervisor knows of a message that a process of it held."""
+    """The supervisor's record of a job that one of its worker processes has claimed."""
 
     id: int
     delivery: int
     claimed_at: int | None = None  # see `Token`; None matches any claim with this delivery number
     started: bool = False
     suspect: bool = False
-    running: bool | None = None  # when the process ended; None where nobody knows
+    running: bool | None = None  # whether the job was running when the process exited; None if unknown
     started_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldElsewhere:
-    """A task that was not let in: `holder` is the id of the job or batch that holds its key, None if it was gone."""
+    """
+    A job was rejected because its uniqueness key is held.
+
+    `holder` is the id of the job or batch that holds the key, or None if the holder finished before it could be read.
+    """
 
     key: str
     holder: int | None
@@ -92,7 +96,7 @@ class HeldElsewhere:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitReached:
-    """A task that was not let in: as many as allowed hold a slot of its key or wait for one."""
+    """A job was rejected because `to` jobs, the limit, already hold or wait for a slot of its concurrency key."""
 
     key: str
     to: int
@@ -104,10 +108,14 @@ Entered = Enqueued | HeldElsewhere | LimitReached
 @dataclass(slots=True, kw_only=True)
 class PickedUp:
     """
-    Which deliveries may run.
+    The result of acquiring slots, keys and event claims for claimed jobs. Only the jobs in `taken` may run.
 
-    The others are parked, dropped for good, not ours any more, or to be asked for again; or they are of an event, and
-    skipped since another delivery does it, or put off since an earlier one may still run.
+    parked: moved to the parked jobs, to wait for a slot or key.
+    dropped: discarded because another job holds the uniqueness key.
+    lost: no longer leased to this process.
+    contested: blocked for now, usually by another transaction's lock. The worker tries again later.
+    skipped: archived because another job has handled the same event or is handling it.
+    waiting: rescheduled because an earlier delivery of the same event may still be running.
     """
 
     taken: list[Delivery] = field(default_factory=list)
@@ -120,11 +128,11 @@ class PickedUp:
 
     @property
     def gone(self) -> list[Delivery]:
-        """Return those that are not this process's any more."""
+        """Return the deliveries that this process no longer holds."""
         return [*self.parked, *self.dropped, *self.lost, *self.skipped, *self.waiting]
 
     def add(self, more: PickedUp) -> None:
-        """Take over what another pick-up came to."""
+        """Append the deliveries of another result to this one."""
         for name in self.__slots__:
             getattr(self, name).extend(getattr(more, name))
 
@@ -132,9 +140,11 @@ class PickedUp:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Redriven:
     """
-    Which dead letters are on their way again, and why others stay: {id: what they would need}.
+    The result of redriving dead letters.
 
-    `members` are those that a batch, {id: batch}, has counted as failed and does not count again.
+    ids: the jobs that were enqueued again.
+    refused: for each job that remains a dead letter, the uniqueness key or limit that rejected it.
+    members: {job id: batch id} for redriven jobs that were in a batch. The batch still counts them as failed.
     """
 
     ids: list[int]
@@ -144,7 +154,13 @@ class Redriven:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Discarded:
-    """Which tasks were settled, which are running and only marked, and which had left before."""
+    """
+    The result of discarding jobs.
+
+    settled: jobs that were archived as discarded.
+    marked: running jobs, which only got a discard request.
+    gone: jobs that had already finished or do not exist.
+    """
 
     settled: frozenset[int]
     marked: frozenset[int]
@@ -153,7 +169,13 @@ class Discarded:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunNow:
-    """Which tasks are in the line now, which are parked and ask for what they need, and which had no time to wait for."""
+    """
+    The result of running jobs ahead of their due time.
+
+    in_line: jobs that are now ready.
+    parked: jobs that are now due, but need a slot or a uniqueness key first.
+    left: jobs that were not waiting for a due time, and are unchanged.
+    """
 
     in_line: frozenset[int]
     parked: frozenset[int]

@@ -1,8 +1,8 @@
-"""The statements that touch several components: reading a task wherever it is, and letting in one that is constrained."""
+"""Job statements that span several tables or components, such as finding a job and admitting a unique or limited job."""
 
 from django_pgbus.postgres import Statement
 
-# One statement, one snapshot: a task that moves meanwhile is seen in exactly one place.
+# One statement uses one snapshot, so a job that is moving between tables is found in exactly one of them.
 FIND = Statement(
     sql="""
     SELECT CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
@@ -48,9 +48,10 @@ FIND = Statement(
     """
 )
 
-# Constrained tasks, each with what it needs: its key is taken or it does not enter, a slot that was reserved goes to
-# it, without one it is parked. Keys are taken in ascending order: two who take many cannot wait for each other. A task
-# that comes back (redrive) brings its id, delivery number, history and the time it was enqueued.
+# Inserts unique and limited jobs. A job whose uniqueness key is already held is not inserted. A limited job gets the
+# slot that was reserved for it (`ordinal`), or is parked if it has none. Keys are taken in ascending order, so two
+# callers that take many keys cannot deadlock. A redriven job keeps its id, error history and enqueue time, and
+# continues its delivery numbers.
 ENTER = Statement(
     sql="""
     WITH asked AS (
@@ -80,7 +81,7 @@ ENTER = Statement(
     ), entering AS (
         SELECT asked.*, asked.due_at > statement_timestamp() AS later
         FROM asked
-        -- A subquery under the OR would be read anew for each row once it does not fit into work_mem.
+        -- A join, because a subquery under the OR is rescanned for each row once it exceeds work_mem.
         LEFT JOIN taken ON taken.message_id = asked.id
         WHERE asked.unique_key IS NULL
            OR taken.message_id IS NOT NULL
@@ -89,7 +90,7 @@ ENTER = Statement(
         SELECT id, semaphore, ordinal, duration
         FROM entering
         WHERE ordinal IS NOT NULL
-        ON CONFLICT DO NOTHING -- only under a stricter isolation than ours: PostgreSQL's 40001
+        ON CONFLICT DO NOTHING -- conflicts only above READ COMMITTED, where PostgreSQL then raises 40001
     ), parked AS (
         INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, errors,
                                               constraints, batch_id, enqueued_at, waits_for, key, semaphore, due_at)
@@ -134,7 +135,7 @@ ENTER = Statement(
     """
 )
 
-# For tasks that are stored later, in one go: whoever enqueues has their results already.
+# Allocates ids for jobs that will be inserted later in bulk, because enqueue() must return each job's id immediately.
 GIVE_IDS = Statement(
     sql="""
     SELECT nextval('pgbus_task_id') AS id, statement_timestamp() AS at,
@@ -144,7 +145,7 @@ GIVE_IDS = Statement(
     """
 )
 
-# Changes whenever commits may have been lost; see queues/sql.py.
+# Returns a string that changes whenever commits may have been lost. See queues/sql/__init__.py.
 SERVER = Statement(
     sql="""
     SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
@@ -152,7 +153,7 @@ SERVER = Statement(
     """
 )
 
-# Uniqueness keys of batches that are finished or nowhere: only a hand in psql leaves one behind.
+# Deletes the uniqueness keys of finished or missing batches. Such keys remain only after manual changes to the tables.
 FREE_BATCH_KEYS = Statement(
     sql="""
     WITH mine AS (
@@ -176,6 +177,7 @@ FREE_BATCH_KEYS = Statement(
     locks=("uniqueness_keys",),
 )
 
+# Checks cheaply whether there are any delayed jobs, parked jobs, or slots with an expired lease (`silent`).
 ANY_WAITING = Statement(
     sql="""
     SELECT EXISTS (SELECT 1 FROM pgbus_delayed) AS delayed,

@@ -1,7 +1,9 @@
 """
-Repairs of what waits for a slot or a key, for a process that died between its commit and its next look.
+Periodic repairs for parked jobs, slots, uniqueness keys and batches.
 
-Each is bounded, and correct too when two processes run it at the same time; where one left off is a matter of speed.
+Parked jobs are normally promoted right after the commit that frees their slot or key. These sweeps catch up if a
+process died between the two steps. Each sweep does a bounded amount of work and is safe to run in two processes at
+once. A sweep remembers where it stopped only so that its next run can continue there.
 """
 
 from __future__ import annotations
@@ -18,16 +20,16 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.uniqueness.sweeps import reap_keys
 
-BATCH: Final = 500
-KEYS: Final = 1000  # looked at in one statement
-PAGES: Final = 10  # of keys, in one sweep
+IDS_PER_PAGE: Final = 500  # slots or batches per statement
+KEYS_PER_PAGE: Final = 1000  # keys per statement
+MAX_PAGES: Final = 10  # pages of keys, slots or batches per sweep
 
 
 class GoOn:
     """
-    Moves what is due and nobody moved, fences out silent holders, and lets in who there is room for.
+    Moves overdue delayed jobs, requeues unresponsive slot holders, and promotes parked jobs whose slot or key is free.
 
-    Starts from the keys that parked jobs wait for. Where nothing waits it is one statement.
+    If there is nothing to check, the sweep costs one statement.
     """
 
     def __init__(self) -> None:
@@ -35,15 +37,15 @@ class GoOn:
 
     def sweep(self) -> int:
         """
-        Return how many were moved, fenced out or let in, each in a transaction of its own.
+        Return the number of jobs that were moved, requeued or promoted. Each step runs in a separate transaction.
 
-        Locks: messages (skipping), delayed (skipping), semaphores (skipping), semaphore_slots, blocked_executions
-        (skipping), uniqueness_keys, levels.
+        Locks: messages (skipping), delayed (skipping), semaphores (skipping), semaphore_slots,
+        blocked_executions (skipping), uniqueness_keys, levels.
         """
-        there = tasks_sql.ANY_WAITING.row(lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
-        count = move_forgotten() if there.delayed else 0
-        count += lifecycle.presume_dead(BATCH) if there.silent else 0
-        if there.parked:
+        found = tasks_sql.ANY_WAITING.row(lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
+        count = move_forgotten() if found.delayed else 0
+        count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
+        if found.parked:
             self._make_due()
             count += self._promote("semaphore") + self._promote("key")
         return count
@@ -55,29 +57,29 @@ class GoOn:
 
     def _promote(self, waits_for: str) -> int:
         count = 0
-        for _ in range(PAGES):
-            keys = parked.waited_for(waits_for, self._after[waits_for], KEYS)
-            self._after[waits_for] = keys[-1] if len(keys) == KEYS else ""
+        for _ in range(MAX_PAGES):
+            keys = parked.waited_for(waits_for, self._after[waits_for], KEYS_PER_PAGE)
+            self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
             count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
-            if len(keys) < KEYS:
+            if len(keys) < KEYS_PER_PAGE:
                 break
         return count
 
 
 class SlotReaper:
-    """Frees slots whose messages are nowhere, and lets in who waits for them."""
+    """Frees the slots of jobs that no longer exist, and promotes the jobs that wait for those slots."""
 
     def __init__(self) -> None:
         self._after = 0
 
     def reap(self) -> int:
         """
-        Free the next of them and return how many keys have room now.
+        Free the next orphaned slots, and return the number of concurrency keys that gained a free slot.
 
-        Locks: semaphore_slots (skipping); then in transactions of its own what `lifecycle.let_in` locks.
+        Locks: semaphore_slots (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """
         count = 0
-        for _ in range(PAGES):
+        for _ in range(MAX_PAGES):
             self._after, keys = reap_slots(self._after)
             count += len(keys)
             lifecycle.let_in(keys)
@@ -87,19 +89,19 @@ class SlotReaper:
 
 
 class KeyReaper:
-    """Frees uniqueness keys whose messages are nowhere, and lets in who waits for them."""
+    """Frees the uniqueness keys of jobs that no longer exist, and promotes the jobs that wait for those keys."""
 
     def __init__(self) -> None:
         self._after = ""
 
     def reap(self) -> int:
         """
-        Free the next of them and return how many.
+        Free the next orphaned uniqueness keys, and return the count.
 
-        Locks: uniqueness_keys (skipping); then in transactions of its own what `lifecycle.let_in` locks.
+        Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """
         count = 0
-        for _ in range(PAGES):
+        for _ in range(MAX_PAGES):
             self._after, keys = reap_keys(self._after)
             count += len(keys)
             lifecycle.let_in((), keys)
@@ -109,21 +111,21 @@ class KeyReaper:
 
 
 class BatchEnder:
-    """Finishes batches that nobody finished, and says of which members are nowhere."""
+    """Finishes batches that are still open although all their jobs have ended. Missing jobs are counted as failed."""
 
     def __init__(self) -> None:
         self._after = 0
 
     def sweep(self) -> int:
         """
-        Return how many of the next were finished.
+        Check the next unfinished batches, and return how many were finished, each in a separate transaction.
 
-        Each is a transaction of its own. Locks: batches (skipping), batch_counts, uniqueness_keys.
+        Locks: batches (skipping), batch_counts, uniqueness_keys.
         """
         count = 0
-        for _ in range(PAGES):
-            ids = counts.unfinished(self._after, BATCH)
-            self._after = ids[-1] if len(ids) == BATCH else 0
+        for _ in range(MAX_PAGES):
+            ids = counts.unfinished(self._after, IDS_PER_PAGE)
+            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
             count += lifecycle.finish_batches(ids) + lifecycle.repair_batches(ids)
             if not self._after:
                 break
@@ -132,26 +134,29 @@ class BatchEnder:
 
 def free_batch_keys() -> int:
     """
-    Free keys of batches that are finished or nowhere and return how many.
+    Free the uniqueness keys of finished or missing batches, and return the count.
 
-    Locks: uniqueness_keys (skipping); then in transactions of its own what `lifecycle.let_in` locks.
+    Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
     """
-    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS)]
+    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS_PER_PAGE)]
     lifecycle.let_in((), freed)
     return len(freed)
 
 
 class SemaphoreForgetter:
-    """Deletes semaphores that nobody holds or waits for, and looks again at those that it had locked."""
+    """Deletes the semaphores that no job holds or waits for."""
 
     def __init__(self) -> None:
         self._after = ""
 
     def forget(self) -> int:
         """
-        Delete the next of them and return how many.
+        Delete the next unused semaphores, and return the count.
 
-        Locks: semaphores (skipping); then in transactions of its own what `lifecycle.let_in` locks.
+        Other processes skip a locked semaphore when they promote jobs, so this sweep then promotes for each one it
+        locked.
+
+        Locks: semaphores (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """
         self._after, count, locked = forget_semaphores(self._after)
         lifecycle.let_in_after_commit(locked)

@@ -60,14 +60,14 @@ pytestmark = [COMMITTED, pytest.mark.extended]
 def test_the_guard_sees_an_inversion() -> None:
     with connection.execute_wrapper(LockGuard()), pytest.raises(LockOrderBroken, match="messages locked after levels"):
         with transaction.atomic():
-            sql.ANNOUNCE_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
+            sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
             sql.MARK_DISCARD.count(ids=[1])
 
 
 def test_two_transactions_are_two_orders() -> None:
     guard = LockGuard()
     with connection.execute_wrapper(guard):
-        sql.ANNOUNCE_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
+        sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
         sql.MARK_DISCARD.count(ids=[1])
     assert guard.seen == ["levels", "messages"]
 
@@ -255,14 +255,14 @@ def test_every_transition_has_a_case() -> None:
 
 def locked_by(call: Callable[[], Any], doc: str) -> list[str]:
     """
-    Return what a call locks, in order, having followed the order of each transaction.
+    Return the tables that a call locks, in order, while checking the lock order of each transaction.
 
-    Inside a caller's transaction, where everything it locks stays locked until the end; unless it says that it makes
-    transactions of its own.
+    The call runs inside one outer transaction, so that it keeps all its locks until the end. It runs without one if its
+    docstring states that it uses separate transactions.
     """
     guard = LockGuard()
     with connection.execute_wrapper(guard):
-        if "of its own" in doc:
+        if re.search(r"of its own|separate\s+transaction", doc):
             call()
             return sorted(set(guard.seen), key=list(LOCK_ORDER).index)
         with transaction.atomic():

@@ -25,7 +25,7 @@ from tests.admin.rows import (
 )
 
 CHARGE = "tests.admin.tasks.charge"
-LOST = "The worker process ended or fell silent while this attempt ran."
+LOST = "The worker process exited or stopped responding during this attempt."
 
 
 @dataclass(frozen=True)

@@ -85,7 +85,7 @@ def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
 
 
 def test_what_is_too_much_for_a_callers_look_the_sweep_lets_in(monkeypatch):
-    monkeypatch.setattr(releasing, "CHUNK", 2)
+    monkeypatch.setattr(releasing, "MAX_KEYS_PER_CALL", 2)
     enqueue_many(one, [((f"key-{number}",), {}) for number in range(5)])
     assert len(slots()) == 2
     while GoOn().sweep():
@@ -98,8 +98,8 @@ def test_the_sweep_goes_on_where_it_left_off(monkeypatch):
     with as_if_it_died_before_it_looked():
         for number in range(5):
             enqueue(one, f"key-{number}")
-    monkeypatch.setattr(tasks_sweeps, "KEYS", 2)
-    monkeypatch.setattr(tasks_sweeps, "PAGES", 1)
+    monkeypatch.setattr(tasks_sweeps, "KEYS_PER_PAGE", 2)
+    monkeypatch.setattr(tasks_sweeps, "MAX_PAGES", 1)
     sweep = GoOn()
     assert [sweep.sweep() for _ in range(4)] == [2, 2, 1, 0]
     assert len(slots()) == 5
@@ -111,7 +111,7 @@ def test_waiters_that_find_no_slot_are_passed_over_a_bounded_number_of_times(mon
     waiting = [enqueue(alone, "k") for _ in range(3)]
     claim_and_pick_up()
     assert parked() == waiting
-    monkeypatch.setattr(releasing, "WAITERS", 1)
+    monkeypatch.setattr(releasing, "MAX_WAITERS_PER_KEY", 1)
     succeed(holder)
     assert [state(id) for id in waiting] == ["ready", "parked", "parked"]
 
@@ -124,7 +124,7 @@ def test_discard_parked_takes_a_batch_at_a_time(monkeypatch, counted):
         for number in range(5):
             ids.append(enqueue(unique_and_one, f"{number}"))
         BlockedExecution.objects.update(key="limit-a", semaphore="limit-a")
-    monkeypatch.setattr(operations, "DISCARDS", 2)
+    monkeypatch.setattr(operations, "MAX_DISCARDS_PER_TRANSACTION", 2)
     sizes = counted("DISCARD", "ids")
     assert concurrency.discard_parked("limit-a") == 5
     assert sizes == [2, 2, 1]

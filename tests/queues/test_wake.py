@@ -212,6 +212,6 @@ def test_the_memory_of_what_was_said_is_bounded(clock):
     sent = wake._Sent()
     for number in range(10_500):
         sent.should_wake((f"q{number}", 0), clock.now)
-        sent.note_announced([Level(f"q{number}", 0)], clock.now)
-    assert len(sent.woken) <= 10_001
-    assert len(sent.announced) <= 10_001
+        sent.record_registered([Level(f"q{number}", 0)], clock.now)
+    assert len(sent.notified_at) <= 10_001
+    assert len(sent.registered_at) <= 10_001

@@ -94,13 +94,13 @@ def at_the_same_time(*broken: Break) -> Break:
 
 def nobody_looks_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """if nobody looks again"""
-    monkeypatch.setattr(releasing._Freed, "speak", lambda self: None)
+    monkeypatch.setattr(releasing._PromotionHook, "speak", lambda self: None)
 
 
 @contextmanager
 def as_if_it_died_before_it_looked() -> Iterator[None]:
     """Let what is committed in this block be committed by a process that died before its look."""
-    with mock.patch.object(releasing._Freed, "speak"):
+    with mock.patch.object(releasing._PromotionHook, "speak"):
         yield
 
 
@@ -130,7 +130,7 @@ def at_once(session: Session, call: Callable[..., Any], *args: Any) -> Any:
 def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue a task, let it in and pick it up, whatever is broken."""
     id = enqueue(task, *args)
-    with mock.patch.object(releasing._Freed, "speak"):
+    with mock.patch.object(releasing._PromotionHook, "speak"):
         found = constraints.of(lifecycle.find(id).constraints)
         if found.limit is not None:
             lifecycle.let_in([found.limit.key])

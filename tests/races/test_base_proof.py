@@ -226,6 +226,6 @@ def test_every_way_into_the_line_takes_its_transaction_id_before_its_position():
         text = getattr(sql, name).sql
         (columns,) = [part.split(")")[0] for part in text.split("INSERT INTO pgbus_messages (")[1:]]
         assert "position" not in columns, name
-    for name in ("RETURN_TO_LINE", "RELEASE_LAPSED"):
+    for name in ("REQUEUE", "REQUEUE_EXPIRED"):
         text = getattr(sql, name).sql
         assert text.index("FOR UPDATE OF message") < text.index("nextval('pgbus_position')"), name

@@ -208,22 +208,22 @@ def its_only_copy_is_a_duplicate(monkeypatch):
         else:
             decided.skipped.append((delivery, "completed" if claim.completed else "owned", claim.age))
 
-    monkeypatch.setattr(event_claims, "_judge", judge)
+    monkeypatch.setattr(event_claims, "_decide_unclaimed", judge)
 
 
 def nobody_is_fenced_out(monkeypatch):
     """if the old holder is not fenced out"""
-    patch_lifecycle(monkeypatch, "_fenced_out", lambda holders: set())
+    patch_lifecycle(monkeypatch, "_requeue_expired", lambda holders: set())
 
 
 def a_claim_goes_back_with_its_message(monkeypatch):
     """if a hand back of a running one releases its claim"""
-    real = releasing._return
+    real = releasing._requeue
 
     def returned(rows, *args, keeps_claims=False, **kwargs):
         return real(rows, *args, **kwargs)
 
-    patch_lifecycle(monkeypatch, "_return", returned)
+    patch_lifecycle(monkeypatch, "_requeue", returned)
 
 
 def what_has_ended_is_stamped(monkeypatch):
@@ -242,13 +242,13 @@ def what_has_ended_is_stamped(monkeypatch):
 
 def pending_ones_are_remembered(monkeypatch):
     """if what is owned is remembered as done"""
-    real = event_claims.Decided.announced
+    real = event_claims.EventDecisions.send_signals
 
     def announced(self):
         completed.add(delivery for delivery, *_ in self.skipped)
         return real(self)
 
-    monkeypatch.setattr(event_claims.Decided, "announced", announced)
+    monkeypatch.setattr(event_claims.EventDecisions, "send_signals", announced)
 
 
 # --- the table of outcomes ----------------------------------------------------------------------------

@@ -43,10 +43,10 @@ OLDER_HELD = "message.delivery = held.delivery", "true"
 # What a run may come to, and the guards of its statement: against an older delivery, against a released one.
 ENDINGS = {
     "complete": (succeed, "SUCCEED", OLDER, RELEASED),
-    "fail": (fail, "PUT_OFF", OLDER, RELEASED),
-    "snooze": (snooze, "PUT_OFF", OLDER, RELEASED),
-    "give up": (give_up, "GIVE_UP", OLDER, RELEASED),
-    "hand back": (hand_back, "RETURN_TO_LINE", OLDER_HELD, RELEASED),
+    "fail": (fail, "RESCHEDULE", OLDER, RELEASED),
+    "snooze": (snooze, "RESCHEDULE", OLDER, RELEASED),
+    "give up": (give_up, "DEAD_LETTER", OLDER, RELEASED),
+    "hand back": (hand_back, "REQUEUE", OLDER_HELD, RELEASED),
     "renew": (renew, "RENEW", (SAME_HELD, "true"), ("message.leased_until > statement_timestamp()", "true")),
 }
 

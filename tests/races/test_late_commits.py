@@ -10,7 +10,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.queues import claimer as line_module
-from django_pgbus.queues.claimer import SETTLE, Line
+from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Line
 from django_pgbus.queues.message import Level
 from tests.line import COMMITTED, DEFAULT, LEASE, claim, claim_one, put, succeed
 from tests.sessions import sessions, until
@@ -43,7 +43,7 @@ def passed_over(line, clock, claimed_above=1):
     claimed = claim(line)
     assert len(claimed) == claimed_above
     for _ in range(3):
-        clock.pass_(2 * SETTLE)
+        clock.pass_(2 * FLOOR_DELAY_SECONDS)
         assert claim(line) == []
     assert line.floors[DEFAULT].floor == max(delivery.position for delivery in claimed)
     return claimed

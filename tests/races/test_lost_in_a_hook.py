@@ -43,7 +43,7 @@ def test_a_pick_up_costs_no_attempt(worker, monkeypatch):  # noqa: F811
     enqueue(alone, "k")
     w = worker()
     with monkeypatch.context() as patch:
-        patch_lifecycle(patch, "_take_over", lambda keys: transaction.on_commit(lose_the_session, robust=True))
+        patch_lifecycle(patch, "_free_expired_keys", lambda keys: transaction.on_commit(lose_the_session, robust=True))
         with pytest.raises(DatabaseError):
             w.settle()
     w.settle()

@@ -118,7 +118,7 @@ def losing_its_reply(monkeypatch, name):
 
 @pytest.mark.parametrize(
     ("outcome", "statement", "where"),
-    [(success, "SUCCEED", "succeeded"), (retry, "PUT_OFF", "delayed"), (death, "GIVE_UP", "dead")],
+    [(success, "SUCCEED", "succeeded"), (retry, "RESCHEDULE", "delayed"), (death, "DEAD_LETTER", "dead")],
     ids=["succeed", "put off", "give up"],
 )
 def test_it_is_written_once_and_nobody_is_called_superseded(
@@ -142,7 +142,7 @@ def test_it_is_written_once_and_nobody_is_called_superseded(
 def test_one_that_was_put_off_may_have_moved_on_before_the_repetition(then, completer, superseded, monkeypatch):
     (id,) = put()
     outcome = retry(claim_one())
-    losing_its_reply(monkeypatch, "PUT_OFF")
+    losing_its_reply(monkeypatch, "RESCHEDULE")
     with pytest.raises(OperationalError):
         completer.settle(outcome)
     lifecycle.move_due(["default"])
@@ -239,7 +239,7 @@ def test_what_was_settled_before_the_connection_was_lost_is_counted_once(complet
     """The whole batch is settled again, also what had been before the reply was lost."""
     put(4)
     first, second, third, fourth = claim()
-    losing_its_reply(monkeypatch, "PUT_OFF")
+    losing_its_reply(monkeypatch, "RESCHEDULE")
     with pytest.raises(OperationalError):
         completer.settle(success(first), retry(second), death(third), back(fourth))
     completer.step_there()

@@ -92,7 +92,7 @@ def test_a_release_that_meets_a_claim_leaves_the_slot():
     assert slots("a") == {delivery.id: 1}
 
 
-@fails_if(without("LOCK_QUIET", "SKIP LOCKED"))
+@fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
 def test_a_release_passes_over_what_is_being_picked_up():
     id = enqueue(one, "a")
     delivery = claim_one()
@@ -164,7 +164,7 @@ def test_release_of_all_never_goes_past_the_limit(comes_back_by):
     assert (slots("a"), parked()) == ({second: 1}, [old.id])
 
 
-@fails_if(without("LOCK_QUIET", "SKIP LOCKED"))
+@fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
 def test_two_who_release_free_a_slot_once():
     id = enqueue(one, "a")
     waiting = enqueue(one, "a")

@@ -141,10 +141,10 @@ def test_a_beat_starts_no_lease_before_the_pick_up():
 # How a run may end, and the statement whose guards fence it.
 ENDINGS = {
     "succeed": (succeed, "SUCCEED", OLDER),
-    "fail": (fail, "PUT_OFF", OLDER),
+    "fail": (fail, "RESCHEDULE", OLDER),
     "snooze": (snooze, "concurrency.PARK", (SAME_HELD, "true")),
-    "give up": (give_up, "GIVE_UP", OLDER),
-    "hand back": (hand_back, "RETURN_TO_LINE", OLDER_HELD),
+    "give up": (give_up, "DEAD_LETTER", OLDER),
+    "hand back": (hand_back, "REQUEUE", OLDER_HELD),
 }
 
 
@@ -176,7 +176,7 @@ def test_a_superseded_delivery_frees_nothing_and_lets_nobody_in(ending, supersed
 # --- presumed dead ------------------------------------------------------------------------------------
 
 
-@fails_if(without("LOCK_QUIET", "SKIP LOCKED"))
+@fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
 def test_a_holder_that_beats_at_this_moment_is_not_presumed_dead():
     """Its beat is not committed yet, and what can be seen is silence: locked means live."""
     delivery = started(one, "a")
@@ -192,7 +192,7 @@ def test_a_holder_that_beats_at_this_moment_is_not_presumed_dead():
     assert succeed(delivery) == {delivery.id}
 
 
-@fails_if(without("LOCK_QUIET", "SKIP LOCKED"))
+@fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
 def test_a_holder_that_settles_at_this_moment_is_not_presumed_dead():
     """Its lease and its slot's have passed and nobody took over: it may still complete, and is doing it."""
     delivery = started(one, "a")
@@ -245,7 +245,7 @@ def test_the_beat_of_a_holder_that_is_being_fenced_out_waits_for_nobody_and_is_t
         assert heart.do(renew, delivery).superseded == [delivery]
 
 
-@fails_if(without("RETURN_TO_LINE", "delivery = message.delivery + 1,"))
+@fails_if(without("REQUEUE", "delivery = message.delivery + 1,"))
 def test_who_is_presumed_dead_is_fenced_out_before_the_next_is_let_in():
     """Its number is raised by the transaction that frees its slot, so that its supervisor's hand-back comes too late."""
     delivery = started(one, "a")

@@ -114,7 +114,7 @@ def test_if_a_suspect_ran_only_its_attempt_counts():
     assert attempts() == {first.id: 2, **{d.id: 0 for d in neighbours}}
 
 
-@fails_without("RELEASE_LAPSED", "AND other.started", "AND false")
+@fails_without("REQUEUE_EXPIRED", "AND other.started", "AND false")
 def test_without_a_supervisor_the_look_judges_in_the_same_way():
     put(3)
     first, *rest = claim()

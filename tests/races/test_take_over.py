@@ -69,10 +69,10 @@ OLDER_HELD = "message.delivery = held.delivery", "true"
 RELEASED = "message.leased_until IS NOT NULL", "true"
 ENDINGS = {
     "success": (succeed, "SUCCEED", OLDER),
-    "failure": (fail, "PUT_OFF", OLDER),
-    "snooze": (snooze, "PUT_OFF", OLDER),
-    "giving up": (give_up, "GIVE_UP", OLDER),
-    "hand back": (hand_back, "RETURN_TO_LINE", OLDER_HELD),
+    "failure": (fail, "RESCHEDULE", OLDER),
+    "snooze": (snooze, "RESCHEDULE", OLDER),
+    "giving up": (give_up, "DEAD_LETTER", OLDER),
+    "hand back": (hand_back, "REQUEUE", OLDER_HELD),
 }
 
 
@@ -137,7 +137,7 @@ def test_a_holder_that_ends_first_has_ended_and_the_next_has_the_key(ending):
 
 
 @fails_if(
-    without("LOCK_QUIET", "SKIP LOCKED"),
+    without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"),
     without("uniqueness.TAKE_AWAY", ("message.leased_until IS NOT NULL", "false")),
 )
 def test_a_holder_whose_message_is_locked_is_alive():
@@ -212,7 +212,7 @@ def test_after_a_restart_no_key_is_taken_over_for_the_length_of_a_lease(monkeypa
     assert keys() == {"a": old.id}
 
 
-@fails_if(without("RETURN_TO_LINE", "delivery = message.delivery + 1,"))
+@fails_if(without("REQUEUE", "delivery = message.delivery + 1,"))
 def test_the_old_holder_is_fenced_out_before_the_new_one_runs():
     old, new = silent_holder_and_next()
     assert lifecycle.pick_up([new]).taken == [new]

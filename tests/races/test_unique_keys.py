@@ -106,7 +106,7 @@ def test_a_settlement_waits_for_no_enqueue_that_is_refused():
 
 def tried_once(monkeypatch):
     """if it is tried once only"""
-    monkeypatch.setattr(admission, "TRIES", 1)
+    monkeypatch.setattr(admission, "MAX_KEY_TRIES", 1)
 
 
 @pytest.mark.parametrize("vanish", ["succeeds", "is discarded", "loses its lock"])
@@ -182,7 +182,7 @@ def cut_into_statements_of_two(monkeypatch):
         return [
             one
             for start in range(0, len(works), 2)
-            for one in enqueueing._enter([admission.Entrant(work) for work in works[start : start + 2]])
+            for one in enqueueing._admit([admission.Candidate(work) for work in works[start : start + 2]])
         ]
 
     monkeypatch.setattr(lifecycle, "enter", enter)
@@ -265,14 +265,14 @@ def test_a_bulk_whose_holder_vanishes_does_not_deadlock_with_the_next():
 
 def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
     holders = [enqueue(unique, key) for key in "abcd"]
-    real = admission.Entrance._store
+    real = admission.Admission._store
     with sessions() as worker:
 
         def store_and_end_one(self, entrants):
             real(self, entrants)
             worker.do(lifecycle.discard, [holders.pop(0)])
 
-        monkeypatch.setattr(admission.Entrance, "_store", store_and_end_one)
+        monkeypatch.setattr(admission.Admission, "_store", store_and_end_one)
         first, *refused = enqueue_many(unique, [((key,), {}) for key in "abcd"])
     assert keys()["a"] == int(first.id)
     assert [bool(error.holder) for error in refused] == [True] * 3
@@ -308,7 +308,7 @@ def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
 
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
-    monkeypatch.setattr(enqueueing, "CHUNK", 2)
+    monkeypatch.setattr(enqueueing, "MAX_ROWS_PER_INSERT", 2)
     real, calls = tasks_sql.ENTER, []
 
     class FailsLater:

@@ -445,7 +445,7 @@ def test_lag_counts_positions_and_the_age_of_the_oldest():
 def notes(monkeypatch):
     sent = []
     monkeypatch.setattr("django_pgbus.queues.wake.notify", lambda notes: sent.extend(notes))
-    monkeypatch.setattr("django_pgbus.queues.wake._sent.woken", {})
+    monkeypatch.setattr("django_pgbus.queues.wake._sent.notified_at", {})
     return sent
 
 
@@ -473,7 +473,7 @@ def test_a_wake_that_fails_costs_nothing(monkeypatch):
         raise DatabaseError("no")
 
     monkeypatch.setattr("django_pgbus.queues.wake.notify", fails)
-    monkeypatch.setattr("django_pgbus.queues.wake._sent.woken", {})
+    monkeypatch.setattr("django_pgbus.queues.wake._sent.notified_at", {})
     told, _keep = heard(signals.wake_failed)
     ledger = made()
     assert ledger.append(1) == 1

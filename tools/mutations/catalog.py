@@ -58,8 +58,8 @@ MUTATIONS = (
     ),
     Mutation(
         "base-ignores-open-transactions",
-        old="self._marks[0][1] <= xmin",
-        new="self._marks",
+        old="self._checkpoints[0][1] <= xmin",
+        new="self._checkpoints",
         tests=("tests/races/test_base_proof.py",),
     ),
     Mutation(

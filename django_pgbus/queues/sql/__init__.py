@@ -22,10 +22,9 @@ survives that). Any role may read both.
 `= ANY (ARRAY[one])` and `OFFSET 0` only steer the query planner. See `Statement` for the reason.
 """
 
-from django_pgbus.queues.sql.claiming import CLAIM, LEASE_STATES, LEASES, LOCK_LEASED, LOCK_QUIET, POLL, RENEW
+from django_pgbus.queues.sql.claiming import CLAIM, LEASE_STATES, LEASES, LOCK_LEASED, LOCK_UNLESS_LOCKED, POLL, RENEW
 from django_pgbus.queues.sql.enqueueing import MOVE_DUE, RUN_NOW, SEND, SEND_LATER, SEND_MANY
 from django_pgbus.queues.sql.maintenance import (
-    ANNOUNCE_LEVELS,
     FIND_DELAYED_QUEUES,
     FIND_LEVELS,
     FORGET_LEVELS,
@@ -33,6 +32,7 @@ from django_pgbus.queues.sql.maintenance import (
     NOTIFY_ONE,
     PURGE_ARCHIVE,
     PURGE_DEAD_LETTERS,
+    REGISTER_LEVELS,
 )
 from django_pgbus.queues.sql.operations import (
     DELETE_DEAD,
@@ -47,26 +47,26 @@ from django_pgbus.queues.sql.operations import (
     RUNNING_AS_SEEN,
     WAITING_OR_RUNNING,
 )
-from django_pgbus.queues.sql.requeueing import HELD_BY, RELEASE_LAPSED, RETURN_TO_LINE, SETTLE_MARKED
-from django_pgbus.queues.sql.settling import GIVE_UP, PUT_OFF, SETTLED, SKIP, SUCCEED
+from django_pgbus.queues.sql.requeueing import DISCARD_MARKED, HELD_BY, REQUEUE, REQUEUE_EXPIRED
+from django_pgbus.queues.sql.settling import DEAD_LETTER, RESCHEDULE, SETTLED, SKIP, SUCCEED
 
 __all__ = [
-    "ANNOUNCE_LEVELS",
     "CLAIM",
+    "DEAD_LETTER",
     "DELETE_DEAD",
     "DISCARD_DEAD",
     "DISCARD_DELAYED",
+    "DISCARD_MARKED",
     "DISCARD_READY",
     "FIND_DELAYED_QUEUES",
     "FIND_LEVELS",
     "FORGET_LEVELS",
-    "GIVE_UP",
     "HELD_BY",
     "LEASES",
     "LEASE_STATES",
     "LOCK_DEAD",
     "LOCK_LEASED",
-    "LOCK_QUIET",
+    "LOCK_UNLESS_LOCKED",
     "MARK_DISCARD",
     "MOVE_DUE",
     "NOTIFY",
@@ -75,19 +75,19 @@ __all__ = [
     "POLL",
     "PURGE_ARCHIVE",
     "PURGE_DEAD_LETTERS",
-    "PUT_OFF",
     "REDRIVE",
-    "RELEASE_LAPSED",
+    "REGISTER_LEVELS",
     "RENEW",
+    "REQUEUE",
+    "REQUEUE_EXPIRED",
+    "RESCHEDULE",
     "RESUME",
-    "RETURN_TO_LINE",
     "RUNNING_AS_SEEN",
     "RUN_NOW",
     "SEND",
     "SEND_LATER",
     "SEND_MANY",
     "SETTLED",
-    "SETTLE_MARKED",
     "SKIP",
     "SUCCEED",
     "WAITING_OR_RUNNING",

@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# Locks exactly what it returns: nothing above the inner LIMIT sorts, and the outer LIMIT stops the inner one.
-# A suspect starts as soon as it is claimed, so it is marked as started here (semantics 2.4).
+# Locks only the rows that it returns: there is no sort above the inner LIMIT, and the outer LIMIT stops the inner scans
+# early. A suspect starts as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it
+# crashes the process before the first heartbeat.
 CLAIM = Statement(
     sql="""
     UPDATE pgbus_messages AS message
@@ -45,11 +46,16 @@ CLAIM = Statement(
     locks=("messages",),
 )
 
-# Once a second per process, in one statement: where to look, what is paused, when the next delayed task is due,
-# and the full look over what stands between base and floor (all levels with their floor, empty when not due).
-# The snapshot row carries what moves the base: this snapshot's xmin, and a transaction id taken after the snapshot
-# when the floors have moved since the last mark (an idle worker takes none). In its `queue` column it names the server,
-# with the OID of the sequence, which changes when a dump is restored.
+# Everything that a worker process polls for, in one statement. The `kind` column gives the meaning of each row:
+# 'snapshot': `id` is this snapshot's xmin, and `number` is the last position that the sequence issued. `position` is a
+# transaction id taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
+# `queue` identifies the server, and includes the sequence's OID because that changes when a dump is restored.
+# 'level': a registered level. `number` is 1 if its queue is paused.
+# 'paused': a paused queue.
+# 'due': `number` is the seconds until the queue's next delayed or parked job is due.
+# 'below', 'above': jobs found between base and floor, or above the floor. Returned only by a rescan.
+# 'held': the leased jobs below the base that the worker checks by id.
+# For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
 POLL = Statement(
     sql="""
     SELECT 'snapshot' AS kind,
@@ -60,7 +66,7 @@ POLL = Statement(
            NULL::boolean AS suspect,
            pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS id,
            CASE WHEN %(mark)s::boolean THEN pg_current_xact_id()::text::bigint END AS position,
-           -- A sequence that was never used says 1, which it has not given yet.
+           -- An unused sequence reports last_value 1, although it has not issued 1 yet.
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
     UNION ALL
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
@@ -151,7 +157,7 @@ POLL = Statement(
                 LIMIT 1000
             ) AS message
         ) AS scanned
-        -- The first that is free, those that lapsed, and the last one read: behind it nothing is known.
+        -- Return the first ready job, expired leases, and the row at the scan limit (more jobs may follow it).
         WHERE (scanned.leased_until IS NULL AND scanned.nth = 1)
            OR scanned.lapsed
            OR scanned.place = 1000
@@ -169,8 +175,8 @@ POLL = Statement(
     """
 )
 
-# One statement per process and beat. A lapsed lease is never renewed, but for the time after a restart of
-# PostgreSQL in which no lease counts as lapsed.
+# Renews all leases of one process. An expired lease is never renewed. The exception is the first lease period after
+# PostgreSQL starts, during which no lease counts as expired.
 RENEW = Statement(
     sql="""
     WITH mine AS (
@@ -203,8 +209,9 @@ LEASES = Statement(
     """
 )
 
-# Which of these deliveries are still leased, by their index. With `patience` nothing in this transaction waits longer
-# for a lock: it is set before the first row comes out, and with it before the first is locked.
+# Locks the deliveries that are still leased, and returns their indexes in the given arrays. `patience` sets
+# lock_timeout for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to
+# this statement too.
 LOCK_LEASED = Statement(
     sql="""
     WITH patience AS MATERIALIZED (
@@ -224,8 +231,9 @@ LOCK_LEASED = Statement(
     locks=("messages",),
 )
 
-# Before something is taken from a holder: who is locked is alive, or is being settled.
-LOCK_QUIET = Statement(
+# Locks jobs before their slot, key or event claim is taken away. A row that is already locked is skipped, because its
+# worker is alive or the job is being settled.
+LOCK_UNLESS_LOCKED = Statement(
     sql="""
     SELECT message.id
     FROM pgbus_messages AS message

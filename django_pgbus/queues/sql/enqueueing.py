@@ -10,7 +10,7 @@ SEND = Statement(
     """
 )
 
-# The sequence gives ids in the order of the rows, which is the order of the payloads.
+# The sequence assigns ids in row order, so the ids ascend in the order of the payloads.
 SEND_MANY = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload, batch_id)
@@ -22,7 +22,7 @@ SEND_MANY = Statement(
     """
 )
 
-# What is due already goes into the line at once; `due_in` counts from the database's clock.
+# Jobs that are already due go straight to the messages table. `due_in` is relative to the database's clock.
 SEND_LATER = Statement(
     sql="""
     WITH sent AS (
@@ -74,7 +74,7 @@ MOVE_DUE = Statement(
                 LIMIT %(limit)s::int
                 FOR UPDATE SKIP LOCKED
             ) AS candidate
-            -- No ORDER BY: it would sort above the locks, and lock more than it returns.
+            -- No ORDER BY: the sort would read, and so lock, more rows than the LIMIT returns.
             LIMIT %(limit)s::int
         ))
         RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
@@ -93,7 +93,8 @@ MOVE_DUE = Statement(
     locks=("delayed",),
 )
 
-# The same for jobs that a person names, due or not; one that a mover has locked has gone when it lets go.
+# Like MOVE_DUE, but for the jobs that an operator selects, whether or not they are due. If a worker is moving one of
+# them, this waits for the row lock and then finds the row gone.
 RUN_NOW = Statement(
     sql="""
     WITH mine AS (

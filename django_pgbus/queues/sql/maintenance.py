@@ -2,7 +2,7 @@
 
 from django_pgbus.postgres import Statement
 
-ANNOUNCE_LEVELS = Statement(
+REGISTER_LEVELS = Statement(
     sql="""
     INSERT INTO pgbus_levels AS level (queue, priority, suspect)
     SELECT DISTINCT used.queue, used.priority, used.suspect
@@ -16,7 +16,7 @@ ANNOUNCE_LEVELS = Statement(
     locks=("levels",),
 )
 
-# Loose index scans: one probe per level and per queue, however long the line is.
+# This statement and the next use loose index scans: one probe per level or queue, however many jobs there are.
 FIND_LEVELS = Statement(
     sql="""
     WITH RECURSIVE used AS (
@@ -96,7 +96,8 @@ FORGET_LEVELS = Statement(
     locks=("levels",),
 )
 
-# NOTIFY takes a transaction id, so its commit would wait for the disk; losing one in a crash costs a poll.
+# NOTIFY takes a transaction id, so its commit would wait for a disk flush. synchronous_commit is turned off because a
+# notification lost in a crash only delays the job until the next poll.
 NOTIFY = Statement(
     sql="""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note),
@@ -106,7 +107,8 @@ NOTIFY = Statement(
     """
 )
 
-# One note is what an enqueue has to send, and a worker waits for it: without an array there is less to plan.
+# An enqueue usually sends a single notification, and it adds to the job's start latency. Without an array it is quicker
+# to plan.
 NOTIFY_ONE = Statement(
     sql="""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text),

@@ -71,7 +71,8 @@ MARK_DISCARD = Statement(
     locks=("messages",),
 )
 
-# What a worker has, as a person saw it: not what was claimed since, nor what is being discarded.
+# Finds which of these jobs are leased, except those claimed after the operator saw them (`seen_at`) and those that have
+# a discard request.
 RUNNING_AS_SEEN = Statement(
     sql="""
     SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at
@@ -95,8 +96,8 @@ WAITING_OR_RUNNING = Statement(
     """
 )
 
-# The delivery number goes on rising and the attempts start again; the history stays. A batch that it was a member of has
-# counted it as failed, once and for all: it is no member any more.
+# Requeues dead letters. The delivery number keeps rising, the attempt count restarts at 0, and the error history is
+# kept. The job leaves its batch, which has already counted it as failed.
 REDRIVE = Statement(
     sql="""
     WITH mine AS (

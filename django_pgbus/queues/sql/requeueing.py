@@ -2,9 +2,10 @@
 
 from django_pgbus.postgres import Statement
 
-# A delivery that ended without an outcome: handed back (no attempt counted), or lost with its process (suspect).
-# `claimed_at` is NULL where the caller has read and locked the row in this transaction.
-RETURN_TO_LINE = Statement(
+# Requeues jobs whose delivery ended without an outcome. Either the worker gave the job back (no attempt is counted), or
+# its process died (the job may become a suspect). `claimed_at` may be NULL if the caller has read and locked the row in
+# this transaction.
+REQUEUE = Statement(
     sql="""
     WITH mine AS (
         SELECT message.id, held.counted, held.suspect
@@ -49,8 +50,8 @@ RETURN_TO_LINE = Statement(
     again=("messages",),
 )
 
-# What a process that ended still holds. There is no index on it (a claim would be no HOT update), and none is needed:
-# whoever works takes the lowest positions, so what is leased stands in front.
+# Finds the jobs that an exited process still has leased. The worker column is not indexed, because a claim would then
+# not be a HOT update. Searching the front of each level is enough, since workers claim the lowest positions first.
 HELD_BY = Statement(
     sql="""
     SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
@@ -75,9 +76,10 @@ HELD_BY = Statement(
     """
 )
 
-# Found by a look. The delivery number stays: a run that comes back is fenced by the missing lease until the next
-# claim raises it. If a suspect ran in the same process, only its attempt counts.
-RELEASE_LAPSED = Statement(
+# Requeues, as suspects, the jobs whose expired leases a poll has found. The delivery number is not incremented: the
+# missing lease blocks writes from the old worker until the next claim increments it. If a suspect was running in the
+# same process, only the suspect's attempt counts.
+REQUEUE_EXPIRED = Statement(
     sql="""
     WITH lapsed AS (
         SELECT message.id, message.worker, message.suspect, message.started
@@ -125,9 +127,9 @@ RELEASE_LAPSED = Statement(
     locks=("messages",),
 )
 
-# A delivery that ended without an outcome and whose discard was requested never returns to the line. One that somebody
-# has locked is left to the look that finds its lease lapsed.
-SETTLE_MARKED = Statement(
+# Archives jobs as discarded, instead of requeueing them, if they have a discard request and their delivery ended
+# without an outcome. A locked row is skipped. A later poll finds that job when its lease has expired.
+DISCARD_MARKED = Statement(
     sql="""
     WITH mine AS (
         SELECT message.id

@@ -2,8 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# Rows of the array come sorted by id and the rows are found through the index on id: locked in ascending order.
-# The delivery number and the time of the claim fence; NULL in leased_until means that somebody released it.
+# The arrays are sorted by id and each row is found through the primary key, so rows are locked in ascending order.
+# A stale worker cannot settle a job: the delivery number and claim time must match, and the job must still be leased.
 SUCCEED = Statement(
     sql="""
     WITH done AS (
@@ -35,8 +35,8 @@ SUCCEED = Statement(
     locks=("messages",),
 )
 
-# A failed or snoozed run: to be run again later. One whose discard was requested is settled instead.
-PUT_OFF = Statement(
+# Reschedules failed or snoozed jobs. A job with a discard request is archived as discarded instead.
+RESCHEDULE = Statement(
     sql="""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
@@ -86,7 +86,8 @@ PUT_OFF = Statement(
     again=("messages",),
 )
 
-GIVE_UP = Statement(
+# Dead-letters jobs. A job with a discard request is archived as discarded instead.
+DEAD_LETTER = Statement(
     sql="""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
@@ -136,7 +137,8 @@ GIVE_UP = Statement(
     locks=("messages",),
 )
 
-# Claimed and not run, since another delivery of the same event has done it or is at it: no attempt.
+# Archives claimed jobs without running them, because another job has handled the same event or is handling it. No
+# attempt is counted.
 SKIP = Statement(
     sql="""
     WITH gone AS (
@@ -162,9 +164,10 @@ SKIP = Statement(
     again=("messages",),
 )
 
-# Where a settlement whose reply was lost may already have put the message. One that was put off may be in the line
-# again by now, or even with its next delivery: one that was lost or handed back would be a suspect, or a number ahead.
-# `enqueued_at` tells the job from another one that got its id after a failover.
+# Finds the last settled delivery of each job, for a worker that lost the reply to its COMMIT. A rescheduled job may
+# already be ready again, or even claimed again, so the messages table is searched too. A requeued job does not match by
+# mistake, because it is either a suspect or has a higher delivery number. The caller compares `enqueued_at`, since a
+# different job can get the same id after a failover.
 SETTLED = Statement(
     sql="""
     SELECT id, delivery, (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at
@@ -180,7 +183,7 @@ SETTLED = Statement(
         SELECT id, delivery - CASE WHEN leased_until IS NULL THEN 0 ELSE 1 END, enqueued_at
         FROM pgbus_messages
         WHERE id = ANY (%(ids)s::bigint[])
-          AND suspect IS NOT TRUE -- NOT suspect would offer the index of the line
+          AND suspect IS NOT TRUE -- "NOT suspect" could make the planner choose the index pgbus_messages_line
     ) AS stored
     """
 )

@@ -17,44 +17,58 @@ from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.lifecycle import event_claims
-from django_pgbus.tasks.lifecycle.releasing import _fenced_out, _take_over, let_in_after_commit
+from django_pgbus.tasks.lifecycle.releasing import _free_expired_keys, _requeue_expired, let_in_after_commit
 from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.uniqueness import keys
 from django_pgbus.uniqueness.keys import Wanted
 
 
 def claim(line: Line, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
-    """Claim messages for this process: delivery raised, attempt counted provisionally. Locks: messages (skipping)."""
+    """
+    Claim ready jobs for this worker process.
+
+    Each claim increments the job's delivery number and counts an attempt. The attempt is taken back if the job never
+    runs.
+
+    Locks: messages (skipping).
+    """
     return line.claim(levels, limit, worker, lease)
 
 
 def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
     """
-    Take slot and key for deliveries just claimed, both or neither, and say which may run.
+    Acquire the slots, uniqueness keys and event claims that newly claimed jobs need, and return which jobs may run.
 
-    The limit is tested again here: a delivery whose slot is gone is parked once more. One that finds its key held is
-    parked too, or dropped, as its policy says; no attempt is counted. A worker waits for no caller: one whose message, slot
-    or key another transaction holds is contested, and asked for again later. Keys whose holders are silent are taken
-    over before, in another transaction; who waits for what is given back is let in after the commit. The delivery of an
-    event that must run once claims it, or is skipped, or waits (semantics 5.4).
+    A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked again. If its
+    key is held, the job is parked or discarded, depending on `on_conflict`. Neither case counts as an attempt. A job
+    for an idempotent event handler claims its event, is skipped, or waits (see `event_claims`).
+
+    A worker must not lock_timeout for an application's transaction. If another transaction has locked a job's row, slot or key,
+    the job is reported as contested and the worker tries again later.
+
+    Keys held by unresponsive workers are freed first, in an earlier transaction. Jobs that lock_timeout for a slot or key that
+    this call releases are promoted after the commit.
+
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     events = [delivery for delivery in deliveries if event_claims.claims(delivery)]
     others = [delivery for delivery in deliveries if not event_claims.claims(delivery)]
     picked = _claim_events(events) if events else PickedUp()
     if others:
-        picked.add(_take_slots_and_keys(others))
+        picked.add(_acquire_slots_and_keys(others))
     return picked
 
 
-def _take_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
+def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     bound = {delivery: constraints.readable(delivery.constraints) for delivery in deliveries}
     needed = {d: key for d in deliveries if (key := bound[d].while_executing)}
     if needed:
-        _take_over(sorted({key.key for key in needed.values()}))
+        _free_expired_keys(sorted({key.key for key in needed.values()}))
     picked = PickedUp()
-    for some, taken in all_or_each(deliveries, lambda some, wait: _take_both(some, bound, wait)):
-        picked.add(PickedUp(contested=list(some)) if taken is None else _picked_up(*taken))
+    for subset, taken in all_or_each(
+        deliveries, lambda subset, lock_timeout: _acquire_slot_and_key(subset, bound, lock_timeout)
+    ):
+        picked.add(PickedUp(contested=list(subset)) if taken is None else _after_acquiring(*taken))
     if picked.parked:
         signals.jobs_parked.send_robust(sender=None, count=len(picked.parked))
     for delivery in picked.dropped:
@@ -68,49 +82,53 @@ def _take_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
 def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
     known = event_claims.look(deliveries)
 
-    def fence_out(holders: Sequence[tuple[int, int]], wait: str | None) -> set[int]:
-        wait_at_most(wait)
-        return _fenced_out(holders)
+    def fence_out(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
+        wait_at_most(lock_timeout)
+        return _requeue_expired(holders)
 
-    def decide(some: Sequence[Delivery], wait: str | None) -> event_claims.Decided:
-        return event_claims.decide(some, _lock_leased(some, wait), known)
+    def decide(subset: Sequence[Delivery], lock_timeout: str | None) -> event_claims.EventDecisions:
+        return event_claims.decide(subset, _lock_leased(subset, lock_timeout), known)
 
-    if silent := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
-        list(all_or_each(silent, fence_out))  # One whose claim is locked stays the holder: it is not taken over now.
+    if unresponsive := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
+        list(
+            all_or_each(unresponsive, fence_out)
+        )  # A holder whose row is locked is skipped and keeps its claim for now.
     picked = PickedUp()
-    for some, decided in all_or_each(deliveries, decide):
-        picked.add(PickedUp(contested=list(some)) if decided is None else decided.announced())
+    for subset, decisions in all_or_each(deliveries, decide):
+        picked.add(PickedUp(contested=list(subset)) if decisions is None else decisions.send_signals())
     return picked
 
 
-def _lock_leased(deliveries: Sequence[Delivery], patience: str | None) -> set[Delivery]:
-    """Return the deliveries that still hold their lease; two of `deliveries` may share an id. Locks: messages."""
-    return {deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), patience=patience)}
+def _lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> set[Delivery]:
+    """Lock and return the deliveries that still hold their lease. Two deliveries may share a job id. Locks: messages."""
+    return {deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), patience=lock_timeout)}
 
 
-def _picked_up(picked: PickedUp, semaphores: set[str], unique_keys: set[str], batches: set[int]) -> PickedUp:
-    """Do what follows the commit of a pick-up."""
+def _after_acquiring(picked: PickedUp, semaphores: set[str], unique_keys: set[str], batches: set[int]) -> PickedUp:
+    """After the commit, mark the deliveries that have ended and promote the jobs that can now run."""
     for delivery in (*picked.parked, *picked.dropped, *picked.lost):
-        delivery.ended = True  # A beat that finds it gone has not lost it.
-    let_in_after_commit(semaphores, unique_keys, batches)  # Parked, committed, now look again.
+        delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
+    # A slot or key may have been freed while the job was being parked, so check again now that it is committed.
+    let_in_after_commit(semaphores, unique_keys, batches)
     return picked
 
 
-def _take_both(
-    deliveries: Sequence[Delivery], bound: dict[Delivery, Constraints], patience: str | None
+def _acquire_slot_and_key(
+    deliveries: Sequence[Delivery], bound: dict[Delivery, Constraints], lock_timeout: str | None
 ) -> tuple[PickedUp, set[str], set[str], set[int]]:
+    """Give each delivery both its slot and its key, or else park or discard it. Call this inside a transaction."""
     picked = PickedUp()
-    leased = _lock_leased(deliveries, patience)
+    leased = _lock_leased(deliveries, lock_timeout)
     limited = {delivery.id for delivery in leased if bound[delivery].limit}
-    placed = slots.start_leases(sorted(limited))
+    has_slot = slots.start_leases(sorted(limited))
     wanted = [
         Wanted(key.key, key.name, d.id, d.delivery, d.queue)
         for d in deliveries
-        if d in leased and (key := bound[d].while_executing) and (d.id not in limited or d.id in placed)
+        if d in leased and (key := bound[d].while_executing) and (d.id not in limited or d.id in has_slot)
     ]
     has_key = keys.take(wanted)
     waits_for_key = {want.message: want.key for want in wanted if want.message not in has_key}
-    semaphores = set(slots.free(sorted(waits_for_key.keys() & placed)))
+    semaphores = set(slots.free(sorted(waits_for_key.keys() & has_slot)))
     parks = []
     for delivery in deliveries:
         limit, key = bound[delivery].limit, bound[delivery].while_executing
@@ -118,22 +136,24 @@ def _take_both(
             picked.lost.append(delivery)
         elif delivery.id in waits_for_key and key is not None:
             drops = key.on_conflict != "reject"
-            parks.append(_park(delivery, "key", key.key, limit, dropped="Another job held its key." if drops else ""))
+            parks.append(
+                _park_request(delivery, "key", key.key, limit, dropped="Another job held its key." if drops else "")
+            )
             (picked.dropped if drops else picked.parked).append(delivery)
-        elif limit is not None and delivery.id not in placed:
-            parks.append(_park(delivery, "semaphore", limit.key, limit))
+        elif limit is not None and delivery.id not in has_slot:
+            parks.append(_park_request(delivery, "semaphore", limit.key, limit))
             picked.parked.append(delivery)
             semaphores.add(limit.key)
         else:
             picked.taken.append(delivery)
     gone = parked.park(parks)
-    # A key that was kept for one that waits for its slot is not kept any longer.
+    # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
     freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
     batches = counts.settled(failed=[one.batch for one in gone.values() if one.discarded])
     return picked, semaphores, {*freed, *waits_for_key.values()}, batches
 
 
-def _park(
+def _park_request(
     delivery: Delivery,
     waits_for: Any,
     key: str,

@@ -1,11 +1,11 @@
-"""The entrance of constrained tasks: the steps of `lifecycle.enter` and of a redrive, for many at once."""
+"""Decide which unique and limited jobs may be enqueued, and insert them. Used by `lifecycle.enter` and `redrive`."""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Final
 
 from django.db import transaction
 
@@ -18,11 +18,11 @@ from django_pgbus.tasks import constraints, sql
 from django_pgbus.tasks.outcomes import Enqueued, Entered, HeldElsewhere, LimitReached, NewWork
 from django_pgbus.uniqueness import keys
 
-TRIES: Final = 3  # to name a holder that is gone each time
+MAX_KEY_TRIES: Final = 3  # how often to try for a key whose holder finishes before its id can be read
 
 
-class Entrant:
-    """One task at the entrance; one that is redriven brings its id, number, history and time."""
+class Candidate:
+    """One job that awaits admission. A redriven job also passes its id, delivery number, errors and enqueue time."""
 
     def __init__(
         self,
@@ -31,141 +31,148 @@ class Entrant:
         id: int | None = None,
         delivery: int = 0,
         errors: str | None = None,
-        enqueued_at: Any = None,
+        enqueued_at: datetime | None = None,
     ) -> None:
         self.work = work
         self.id = id
         self.delivery = delivery
         self.errors = errors
         self.enqueued_at = enqueued_at
-        self.ordinal: int | None = None
+        self.ordinal: int | None = None  # number of the slot reserved for the job
         self.outcome: Entered | None = None
 
     @property
-    def decides_at_once(self) -> bool:
-        """Return whether it must have its slot now or be refused."""
+    def needs_slot_now(self) -> bool:
+        """Return True if the job is rejected, instead of parked, when its limit has no free slot."""
         limit = self.work.constraints.limit
         return limit is not None and limit.on_conflict != "block"
 
 
-class Entrance:
+class Admission:
     """
-    The steps of `enter`: reserve slots under the semaphores, take keys and store, name the holders of the rest.
+    Admits a list of jobs: reserves their slots, inserts them with their keys, and looks up the holders of conflicting keys.
 
-    Where that has to be tried again, the try before is rolled back first. So all keys that a call holds were taken by one
-    statement, in ascending order, and two calls cannot wait for each other.
+    If these steps must be repeated, the previous try is rolled back first. All keys that a call holds were therefore
+    taken by one statement, in ascending order, so two calls cannot deadlock.
     """
 
-    def __init__(self, entrants: Sequence[Entrant]) -> None:
-        self._entrants = entrants
-        self._keys = {one: key for one in entrants if (key := one.work.constraints.until_executed) is not None}
-        self.semaphores: set[str] = set()  # to be looked at after the commit
+    def __init__(self, candidates: Sequence[Candidate]) -> None:
+        self._candidates = candidates
+        self._keys = {one: key for one in candidates if (key := one.work.constraints.until_executed) is not None}
+        self.semaphores: set[str] = set()  # concurrency keys to run a promotion check for after the commit
 
     def decide(self) -> list[Entered]:
-        """Return what became of each, in their order."""
-        # A single one that is refused without a semaphore's lock has left nothing.
-        may_undo = any(one.decides_at_once for one in self._entrants) or (bool(self._keys) and len(self._entrants) > 1)
-        attempt = self._try_or_undo if may_undo else self._try
+        """Admit or reject each job, and return the outcomes in the order of the jobs."""
+        # A single job that locks no semaphore leaves nothing to roll back if it is rejected, so it needs no savepoint.
+        needs_savepoint = any(one.needs_slot_now for one in self._candidates) or (
+            bool(self._keys) and len(self._candidates) > 1
+        )
+        attempt = self._try_in_savepoint if needs_savepoint else self._try
         tries = 1
         while not attempt(tries):
             tries += 1
-        return [entrant.outcome for entrant in self._entrants if entrant.outcome is not None]
+        return [candidate.outcome for candidate in self._candidates if candidate.outcome is not None]
 
-    def _try_or_undo(self, tries: int) -> bool:
+    def _try_in_savepoint(self, tries: int) -> bool:
         with transaction.atomic(using=database()):
-            stands = self._try(tries)
-            if not (stands and any(isinstance(entrant.outcome, Enqueued) for entrant in self._entrants)):
-                transaction.set_rollback(True, using=database())  # The locks go with it.
-        return stands
+            is_final = self._try(tries)
+            if not (is_final and any(isinstance(candidate.outcome, Enqueued) for candidate in self._candidates)):
+                transaction.set_rollback(True, using=database())  # This also releases the locks.
+        return is_final
 
     def _try(self, tries: int) -> bool:
-        """Give each an outcome, and return whether they stand."""
-        for entrant in self._entrants:
-            entrant.outcome = entrant.ordinal = None
-        self._store(self._admitted(looks_first=tries > 1 and len(self._entrants) > 1))
-        refused = [entrant for entrant in self._entrants if entrant.outcome is None]
+        """Set the outcome of each job. Return False if the outcomes are not final and the admission must be repeated."""
+        for candidate in self._candidates:
+            candidate.outcome = candidate.ordinal = None
+        self._store(self._assign_slots(check_keys_first=tries > 1 and len(self._candidates) > 1))
+        refused = [candidate for candidate in self._candidates if candidate.outcome is None]
         if not refused:
             return True
-        holders = keys.holders([self._keys[entrant].key for entrant in refused])
-        full = {self._limit(entrant).key for entrant in self._entrants if isinstance(entrant.outcome, LimitReached)}
-        for entrant in refused:
-            key = self._keys[entrant]
+        holders = keys.holders([self._keys[candidate].key for candidate in refused])
+        full = {
+            self._limit(candidate).key for candidate in self._candidates if isinstance(candidate.outcome, LimitReached)
+        }
+        for candidate in refused:
+            key = self._keys[candidate]
             if key.key not in holders:
-                if tries < TRIES:
-                    return False  # Gone between the conflict and this look: it is free now.
-            elif entrant.ordinal is not None and self._limit(entrant).key in full:
-                return False  # Its slot goes to the next who found none.
-            entrant.outcome = HeldElsewhere(key=key.name or key.key, holder=holders.get(key.key))
+                if tries < MAX_KEY_TRIES:
+                    return False  # The holder finished after the conflict, so the key is free now.
+            elif candidate.ordinal is not None and self._limit(candidate).key in full:
+                return False  # The slot reserved for this rejected job can go to a job that found none.
+            candidate.outcome = HeldElsewhere(key=key.name or key.key, holder=holders.get(key.key))
         return True
 
-    def _admitted(self, *, looks_first: bool) -> list[Entrant]:
+    def _assign_slots(self, *, check_keys_first: bool) -> list[Candidate]:
         """
-        Give a slot to each that must have one now, while there are any, and return who may ask for their key.
+        Assign free slots to the jobs that need one now, and return the jobs that may go on to take their uniqueness key.
 
-        None goes to one whose key an earlier one of this call asks for. With `looks_first` those whose key is held are
-        refused here: else a bulk would be tried again for each holder that ends meanwhile.
+        A job is left out if an earlier job in this call wants the same key. With `check_keys_first`, jobs whose key is
+        already held are rejected here. Otherwise a bulk enqueue would be repeated for every holder that finishes
+        meanwhile.
         """
         free = self._reserve()
-        holders = keys.holders([key.key for key in self._keys.values()]) if looks_first else {}
+        holders = keys.holders([key.key for key in self._keys.values()]) if check_keys_first else {}
         asked_for: set[str] = set()
         admitted = []
-        for entrant in self._entrants:
-            key = self._keys.get(entrant)
-            limit = self._limit(entrant) if entrant.decides_at_once else None
+        for candidate in self._candidates:
+            key = self._keys.get(candidate)
+            limit = self._limit(candidate) if candidate.needs_slot_now else None
             if limit is not None and not free.get(limit.key):
-                entrant.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
+                candidate.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
             elif key is not None and key.key in holders:
-                entrant.outcome = HeldElsewhere(key=key.name or key.key, holder=holders[key.key])
+                candidate.outcome = HeldElsewhere(key=key.name or key.key, holder=holders[key.key])
             elif key is None or key.key not in asked_for:
                 if limit is not None:
-                    entrant.ordinal = free[limit.key].popleft()
+                    candidate.ordinal = free[limit.key].popleft()
                 if key is not None:
                     asked_for.add(key.key)
-                admitted.append(entrant)
+                admitted.append(candidate)
         return admitted
 
     def _reserve(self) -> dict[str, deque[int]]:
-        """Return the free slots of each key, as many as must have one now."""
-        limits = [self._limit(entrant) for entrant in self._entrants if entrant.decides_at_once]
+        """Lock the semaphores, and return free slot numbers by key, at most one per job that needs a slot now."""
+        limits = [self._limit(candidate) for candidate in self._candidates if candidate.needs_slot_now]
         if not limits:
             return {}
-        self.semaphores |= {limit.key for limit in limits}  # Whoever held a semaphore looks again.
+        # Other processes skip a locked semaphore when they promote jobs, so this caller must check it after the commit.
+        self.semaphores |= {limit.key for limit in limits}
         return slots.reserve([limit.key for limit in limits], {limit.key: limit.terms for limit in limits})
 
-    def _store(self, entrants: Sequence[Entrant]) -> None:
-        if not entrants:
+    def _store(self, candidates: Sequence[Candidate]) -> None:
+        if not candidates:
             return
-        due = entrants[0].work.due
+        due = candidates[0].work.due
         rows = sql.ENTER.rows(
-            ids=[e.id for e in entrants],
-            queues=[e.work.queue for e in entrants],
-            priorities=[e.work.priority for e in entrants],
-            tasks=[e.work.task for e in entrants],
-            backends=[e.work.backend for e in entrants],
-            payloads=texts([e.work.payload for e in entrants]),
-            constraints=texts([e.work.constraints.text() for e in entrants]),
-            deliveries=[e.delivery for e in entrants],
-            errors=texts([e.errors for e in entrants]),
-            enqueued_at=[e.enqueued_at for e in entrants],
-            batches=[e.work.batch for e in entrants],
-            unique_keys=texts([key.key if (key := e.work.constraints.until_executed) else None for e in entrants]),
-            unique_names=texts([key.name if (key := e.work.constraints.until_executed) else "" for e in entrants]),
-            semaphores=texts([limit.key if (limit := e.work.constraints.limit) else None for e in entrants]),
-            ordinals=[e.ordinal for e in entrants],
-            durations=[limit.duration if (limit := e.work.constraints.limit) else None for e in entrants],
+            ids=[c.id for c in candidates],
+            queues=[c.work.queue for c in candidates],
+            priorities=[c.work.priority for c in candidates],
+            tasks=[c.work.task for c in candidates],
+            backends=[c.work.backend for c in candidates],
+            payloads=texts([c.work.payload for c in candidates]),
+            constraints=texts([c.work.constraints.text() for c in candidates]),
+            deliveries=[c.delivery for c in candidates],
+            errors=texts([c.errors for c in candidates]),
+            enqueued_at=[c.enqueued_at for c in candidates],
+            batches=[c.work.batch for c in candidates],
+            unique_keys=texts([key.key if (key := c.work.constraints.until_executed) else None for c in candidates]),
+            unique_names=texts([key.name if (key := c.work.constraints.until_executed) else "" for c in candidates]),
+            semaphores=texts([limit.key if (limit := c.work.constraints.limit) else None for c in candidates]),
+            ordinals=[c.ordinal for c in candidates],
+            durations=[limit.duration if (limit := c.work.constraints.limit) else None for c in candidates],
             due_at=due if isinstance(due, datetime) else None,
             due_in=due if isinstance(due, timedelta) else None,
         )
         lowest: dict[Level, int] = {}
         soonest: dict[str, float] = {}
         for row in rows:
-            entrant = entrants[row.nth - 1]
-            entrant.outcome = Enqueued(row.id, row.enqueued_at)
+            candidate = candidates[row.nth - 1]
+            candidate.outcome = Enqueued(row.id, row.enqueued_at)
             level = Level(row.queue, row.priority)
             if row.parks and row.due_in is None:
-                # In a paused queue it is no candidate, and a look would pass over all that wait there before it.
+                # A job in a paused queue cannot be promoted, and a check would only scan past all the jobs parked
+                # there.
                 if not row.is_paused:
-                    self.semaphores.add(self._limit(entrant).key)
+                    self.semaphores.add(self._limit(candidate).key)
             elif row.due_in is not None:
                 soonest[row.queue] = min(row.due_in, soonest.get(row.queue, row.due_in))
                 lowest.setdefault(level, 0)
@@ -175,6 +182,6 @@ class Entrance:
             wake.after_commit(lowest, soonest)
 
     @staticmethod
-    def _limit(entrant: Entrant) -> constraints.BoundLimit:
-        assert entrant.work.constraints.limit is not None
-        return entrant.work.constraints.limit
+    def _limit(candidate: Candidate) -> constraints.BoundLimit:
+        assert candidate.work.constraints.limit is not None
+        return candidate.work.constraints.limit

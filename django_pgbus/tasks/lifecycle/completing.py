@@ -22,21 +22,23 @@ from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.execution import final_failure
 from django_pgbus.tasks.lifecycle import event_claims
-from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park
+from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
-O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
+Outcome = TypeVar("Outcome", Success, PutOff, GaveUp)
 
 
 def succeed(successes: Sequence[Success], now: float) -> set[int]:
     """
-    Archive runs that returned, and return the ids of those whose delivery was still the newest.
+    Archive jobs that ran successfully, and return the ids of those whose delivery was still current.
 
-    The claim of an event is completed in the same transaction; one that is another delivery's by now was superseded.
-    `now` is the monotonic time of this call. Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    A job's event claim is completed in the same transaction. If another delivery has taken over that claim, the run is
+    superseded and its result is not stored. `now` is the current monotonic time.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
     def settle(ordered: Sequence[Success]) -> list[Any]:
@@ -53,27 +55,29 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
     return settled_now
 
 
-def put_off(puts: Sequence[PutOff], now: float) -> dict[int, bool]:
+def put_off(reschedules: Sequence[PutOff], now: float) -> dict[int, bool]:
     """
-    Delay runs that failed or snoozed, and return {id: discarded instead} of those still the newest delivery.
+    Reschedule jobs that failed or snoozed.
 
-    One that failed keeps its slot; a limited one that snoozes gives it back and is parked until it is due.
+    Return {job id: True if it was discarded instead} for the deliveries that were still current. A failed job keeps its
+    slot. A snoozed job releases its slot and is parked until it is due.
+
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     limits = {
         p.delivery.id: limit
-        for p in puts
+        for p in reschedules
         if p.reason == "snoozed" and (limit := constraints.readable(p.delivery.constraints).limit)
     }
     rows: dict[int, bool] = {}
-    if snoozing := [put for put in puts if put.delivery.id in limits]:
+    if snoozing := [put for put in reschedules if put.delivery.id in limits]:
         rows |= retrying(lambda: _park_until_due(snoozing, limits))
-    others = [put for put in puts if put.delivery.id not in limits]
+    others = [put for put in reschedules if put.delivery.id not in limits]
     if not others:
         return rows
 
     def settle(ordered: Sequence[PutOff]) -> list[Any]:
-        return sql.PUT_OFF.tuples(
+        return sql.RESCHEDULE.tuples(
             **token_arrays([p.delivery for p in ordered]),
             delays=[p.delay for p in ordered],
             reasons=[p.reason for p in ordered],
@@ -82,15 +86,15 @@ def put_off(puts: Sequence[PutOff], now: float) -> dict[int, bool]:
             ended_ago=[max(0.0, now - p.ended) for p in ordered],
         )
 
-    settled_now = _settle(settle, others, waits=True)
+    settled_now = _settle(settle, others, will_run_again=True)
     return rows | {id: discarded for id, discarded, _ in settled_now}
 
 
-def _park_until_due(puts: Sequence[PutOff], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
+def _park_until_due(reschedules: Sequence[PutOff], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
     with transaction.atomic(using=database()):
-        _lock_leased([put.delivery for put in puts], None)
+        _lock_leased([put.delivery for put in reschedules], None)
         rows = parked.park(
-            _park(
+            _park_request(
                 put.delivery,
                 "semaphore",
                 limits[put.delivery.id].key,
@@ -98,7 +102,7 @@ def _park_until_due(puts: Sequence[PutOff], limits: dict[int, constraints.BoundL
                 due_in=put.delay,
                 fenced=False,
             )
-            for put in puts
+            for put in reschedules
         )
         discarded = [id for id, gone in rows.items() if gone.discarded]
         snoozed = [id for id in rows if id not in discarded]
@@ -112,13 +116,15 @@ def _park_until_due(puts: Sequence[PutOff], limits: dict[int, constraints.BoundL
 
 def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
     """
-    Make dead letters, and return {id: discarded instead} of those still the newest delivery.
+    Move jobs to the dead letters.
+
+    Return {job id: True if it was discarded instead} for the deliveries that were still current.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
     def settle(ordered: Sequence[GaveUp]) -> list[Any]:
-        return sql.GIVE_UP.tuples(
+        return sql.DEAD_LETTER.tuples(
             **token_arrays([g.delivery for g in ordered]),
             reasons=[g.reason for g in ordered],
             not_run=[int(g.not_run) for g in ordered],
@@ -131,21 +137,27 @@ def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
 
 
 class _ClaimsLost(Exception):
-    """Claims that are another delivery's by now: whatever was written is rolled back, these runs are superseded."""
+    """Rolls back a settlement because other deliveries have taken over the event claims of the jobs in `ids`."""
 
     def __init__(self, ids: set[int]) -> None:
         self.ids = ids
 
 
 def _settle(
-    settle: Callable[[Sequence[O]], list[Any]], outcomes: Sequence[O], *, waits: bool = False, succeeded: bool = False
+    settle: Callable[[Sequence[Outcome]], list[Any]],
+    outcomes: Sequence[Outcome],
+    *,
+    will_run_again: bool = False,
+    succeeded: bool = False,
 ) -> list[Any]:
     """
-    Run the statement that settles and return its rows: id, whether it was discarded instead, batch.
+    Run the statement in `settle`, and return its rows. Each starts with the job id and ends with the batch id.
 
-    What those that are constrained held is let go in the same transaction, and those that are members are counted; with
-    `waits` those not discarded keep what they keep while they wait. A task that is neither costs one statement and no
-    BEGIN.
+    The same transaction releases the jobs' slots, keys and event claims, and updates the counts of their batches. If no
+    job has constraints or a batch, the statement runs alone, without BEGIN.
+
+    With `will_run_again`, the jobs will run again, so they keep their slot and their `until_executed` key. The second column of
+    a row is then True if the job was discarded instead.
     """
     ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
     if all(o.delivery.constraints is None and o.delivery.batch is None for o in ordered):
@@ -157,7 +169,7 @@ def _settle(
         with transaction.atomic(using=database()):
             rows = settle(ordered)
             mine = {row[0] for row in rows}
-            waiting = {row[0] for row in rows if waits and not row[1]}
+            waiting = {row[0] for row in rows if will_run_again and not row[1]}
             batches = [row[-1] for row in rows if row[0] not in waiting]
             ended = [delivery for id, delivery in claimed.items() if id in mine]
             settled(
@@ -175,11 +187,11 @@ def _settle(
         return retrying(transition)
     except _ClaimsLost as lost:
         rest = [outcome for outcome in ordered if outcome.delivery.id not in lost.ids]
-        return _settle(settle, rest, waits=waits, succeeded=succeeded) if rest else []
+        return _settle(settle, rest, will_run_again=will_run_again, succeeded=succeeded) if rest else []
 
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
-    """Return the ids whose settlement under this very delivery is stored: a COMMIT whose reply was lost."""
+    """Return the ids of the deliveries whose outcome is already stored. Use this after losing the reply to a COMMIT."""
     mine = {d.id: d for d in deliveries}
     rows = [row for row in sql.SETTLED.rows(ids=sorted(mine)) if mine[row.id].enqueued_at == moment(row.enqueued_at)]
     return {row.id for row in rows if mine[row.id].delivery == row.delivery}
@@ -189,11 +201,13 @@ def fail_timed_out(
     id: int, delivery: int, *, claimed_at: int | None = None, max_attempts: int, ran_for: float, worker: str
 ) -> PutOff | GaveUp | None:
     """
-    Settle a run that had to be ended with its process: it failed as timed out (semantics 8.5).
+    Record a timeout for a job whose process was killed because the job exceeded its hard time limit.
 
-    Return what it was settled as; None if it was not this delivery's any more, or a person has discarded it.
-    `claimed_at` completes the `Token`; None matches any claim with this delivery number.
-    Called by the supervisor once the process is gone. Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
+    attempts left. Return that outcome, or None if the delivery is no longer current or an operator has discarded the
+    job. If `claimed_at` is None, any claim with this delivery number matches.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     row = FIND.row(id=id)
     if row is None or row.state != "running" or row.delivery != delivery:
@@ -206,7 +220,7 @@ def fail_timed_out(
     error = json.dumps(
         {
             "exception": "django_pgbus.exceptions.TaskTimeout",
-            "traceback": f"The task did not stop within its hard limit ({ran_for:.1f} s); its process was ended.",
+            "traceback": f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.",
             "worker": worker,
             "attempt": row.attempts,
         }

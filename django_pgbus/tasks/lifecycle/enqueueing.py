@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from django.db import transaction
 
@@ -15,13 +15,15 @@ from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
-from django_pgbus.tasks.lifecycle.admission import Entrance, Entrant
-from django_pgbus.tasks.lifecycle.releasing import CHUNK, let_in_after_commit
+from django_pgbus.tasks.lifecycle.admission import Admission, Candidate
+from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit
 from django_pgbus.tasks.outcomes import Enqueued, Entered, NewWork, Redriven
+
+MAX_ROWS_PER_INSERT: Final = 1000
 
 
 def enqueue(work: NewWork) -> Enqueued:
-    """Put a task into the line, or among the delayed, in the caller's transaction. Locks: none."""
+    """Insert one job, ready or delayed, in the caller's transaction. Locks: none."""
     if work.due is not None:
         return _enqueue_later(work, [work.payload])[0]
     if work.batch is not None:
@@ -33,15 +35,19 @@ def enqueue(work: NewWork) -> Enqueued:
 
 def enqueue_many(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
     """
-    Put a task into the line once for each of `payloads`, and return them in that order.
+    Insert one job per payload, and return their ids and enqueue times in the same order.
 
-    One statement for a thousand; all or nothing. Locks: none.
+    Each statement inserts up to 1,000 jobs. Either all jobs are inserted or none.
+
+    Locks: none.
     """
     if not payloads:
         return []
-    if len(payloads) > CHUNK:
+    if len(payloads) > MAX_ROWS_PER_INSERT:
         with transaction.atomic(using=database()):
-            chunks = (payloads[start : start + CHUNK] for start in range(0, len(payloads), CHUNK))
+            chunks = (
+                payloads[start : start + MAX_ROWS_PER_INSERT] for start in range(0, len(payloads), MAX_ROWS_PER_INSERT)
+            )
             return [enqueued for chunk in chunks for enqueued in _enqueue_chunk(work, chunk)]
     return _enqueue_chunk(work, payloads)
 
@@ -66,23 +72,28 @@ def _enqueue_later(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
 
 def enter(works: Sequence[NewWork]) -> list[Entered]:
     """
-    Let constrained tasks in, each for itself, and say for each what became of it; in the caller's transaction.
+    Enqueue unique or limited jobs in the caller's transaction, and return an outcome for each.
 
-    All or none of what one needs is taken: its `until_executed` key, and under `discard` and `raise` its slot. One
-    that is limited under `block` is parked, and promoted after the commit. All of one call share their due time.
-    A key that another open transaction has taken is waited for. One statement, however many there are: cut in pieces,
-    two callers could take each other's keys in the opposite order.
+    Each job is admitted or rejected individually. An admitted job gets everything that it needs at enqueue: its
+    `until_executed` key and, with `on_conflict` set to `discard` or `raise`, its slot. With `block`, a limited job is
+    parked, and promoted after the commit if a slot is free. All jobs of one call must have the same due time.
+
+    If another open transaction has taken a key, this call waits for that transaction. All jobs are inserted by one
+    statement, however many there are. With several statements, two callers could take the same keys in opposite order
+    and deadlock.
+
     Locks: semaphores (under `discard` and `raise`).
     """
-    return _enter([Entrant(work, id=work.id) for work in works])
+    return _admit([Candidate(work, id=work.id) for work in works])
 
 
 def redrive(ids: Iterable[int]) -> Redriven:
     """
-    Put dead letters on their way again under their ids, as an enqueue would, and say which had to stay and why.
+    Enqueue dead letters again under their original ids, and report those that a uniqueness key or limit rejected.
 
-    Attempts start again, delivery numbers go on rising, the history stays. A batch has counted its member as failed when
-    it died: it counts it no more, and is not opened again.
+    The attempt count restarts at 0, the delivery number keeps rising, and the error history is kept. A job leaves its
+    batch: the batch has already counted it as failed and is not reopened.
+
     Locks: dead_letters, semaphores (under `discard` and `raise`).
     """
     wanted = sorted(set(ids))
@@ -90,11 +101,12 @@ def redrive(ids: Iterable[int]) -> Redriven:
     def transition() -> tuple[list[Any], list[int], dict[int, Entered], dict[int, int]]:
         with transaction.atomic(using=database()):
             letters = sql.LOCK_DEAD.rows(ids=wanted)
-            # One whose constraints cannot be read fails as an attempt, and is a dead letter again with that reason.
+            # A job with invalid constraints skips admission. Its attempts then fail, and it is dead-lettered with that
+            # error.
             bound = {
                 letter.id: one for letter in letters if (one := constraints.readable(letter.constraints)).at_entrance
             }
-            again = _enter_again([letter for letter in letters if letter.id in bound], bound)
+            again = _admit_dead_letters([letter for letter in letters if letter.id in bound], bound)
             entered = [id for id, entered in again.items() if isinstance(entered, Enqueued)]
             refused: dict[int, Entered] = {id: why for id, why in again.items() if not isinstance(why, Enqueued)}
             if entered:
@@ -109,9 +121,9 @@ def redrive(ids: Iterable[int]) -> Redriven:
     return Redriven(ids=ids, refused=refused, members={id: members[id] for id in ids if id in members})
 
 
-def _enter_again(letters: Sequence[Any], bound: dict[int, Constraints]) -> dict[int, Entered]:
-    entrants = [
-        Entrant(
+def _admit_dead_letters(letters: Sequence[Any], bound: dict[int, Constraints]) -> dict[int, Entered]:
+    candidates = [
+        Candidate(
             NewWork(
                 task=letter.task,
                 payload=letter.payload,
@@ -127,12 +139,12 @@ def _enter_again(letters: Sequence[Any], bound: dict[int, Constraints]) -> dict[
         )
         for letter in letters
     ]
-    return dict(zip((letter.id for letter in letters), _enter(entrants), strict=True)) if entrants else {}
+    return dict(zip((letter.id for letter in letters), _admit(candidates), strict=True)) if candidates else {}
 
 
-def _enter(entrants: Sequence[Entrant]) -> list[Entered]:
-    entrance = Entrance(entrants)
-    outcomes = entrance.decide()
-    counts.added(entrant.work.batch for entrant in entrants if isinstance(entrant.outcome, Enqueued))
-    let_in_after_commit(entrance.semaphores)
+def _admit(candidates: Sequence[Candidate]) -> list[Entered]:
+    admission = Admission(candidates)
+    outcomes = admission.decide()
+    counts.added(candidate.work.batch for candidate in candidates if isinstance(candidate.outcome, Enqueued))
+    let_in_after_commit(admission.semaphores)
     return outcomes

@@ -1,15 +1,18 @@
 """
-Whether a delivery of an event runs: the table of claim outcomes (semantics 5.4), as a step of `lifecycle.pick_up`.
+Decide whether a job for an idempotent event handler may run. This is a step of `lifecycle.pick_up`.
 
-| found | do |
+Before it runs, the job must claim the pair (event, handler). The existing claim decides what happens:
+
+| Existing claim | Action |
 |---|---|
-| nothing, or a silent claim whose holder is fenced out | claim, run |
-| a claim that vanished between insert and read | claim, run |
-| live, held by another message | skip: that one does the work |
-| live, held by this very message, or by one that is nowhere or to be discarded | wait for its lease: maybe the only copy |
-| completed, or known to be | skip |
+| None, or its holder was unresponsive and has been requeued | Claim and run |
+| Deleted between the insert and the read | Claim and run |
+| Live, held by another job | Skip: the other job handles the event |
+| Live, held by this job, a missing job or a job being discarded | Wait for it to expire: this may be the event's only job |
+| Completed, according to the database or this process's cache | Skip |
 
-A suspect waits where it is, in the hands of its worker: among the delayed its mark would be lost.
+A job that must wait is rescheduled. A suspect stays with its worker instead, because the delayed table has no suspect
+flag.
 """
 
 from __future__ import annotations
@@ -22,36 +25,36 @@ from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.idempotency import claims as verbs
+from django_pgbus.idempotency import claims as claim_table
 from django_pgbus.idempotency.claims import Claim, Key, completed, key_of
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.outcomes import PickedUp
 
-TRIES: Final = 3  # to claim what vanishes each time
-MARGIN: Final = 0.05  # seconds after the end of a lease
+MAX_CLAIM_TRIES: Final = 3  # how often to try for an event whose claim is deleted between the insert and the read
+EXPIRY_MARGIN_SECONDS: Final = 0.05  # extra wait after another claim's lease expires
 
 
 def claims(delivery: Delivery) -> bool:
-    """Return whether a delivery claims an event."""
+    """Return True if the delivery is for an idempotent event handler, and so must claim its event before it runs."""
     return delivery.event is not None and constraints.readable(delivery.constraints).idempotent
 
 
 @dataclass(slots=True)
-class Decided:
-    """What becomes of deliveries that were to claim their events."""
+class EventDecisions:
+    """The decisions for deliveries that tried to claim their events, with the details that the signals report."""
 
     picked: PickedUp = field(default_factory=PickedUp)
     skipped: list[tuple[Delivery, str, float | None]] = field(default_factory=list)  # reason, age of the claim
-    waiting: list[tuple[Delivery, float]] = field(default_factory=list)  # seconds
+    waiting: list[tuple[Delivery, float]] = field(default_factory=list)  # seconds to wait
     taken_over: list[tuple[Delivery, float]] = field(default_factory=list)  # age of the claim
 
-    def announced(self) -> PickedUp:
-        """Say what was decided, now that it is committed, and return it."""
-        may_be_rolled_back = connections[database()].in_atomic_block  # A test of a project.
+    def send_signals(self) -> PickedUp:
+        """Send the signals for these decisions and return the result. Call this after the commit."""
+        may_be_rolled_back = connections[database()].in_atomic_block  # for example in a TestCase
         for delivery in (*self.picked.skipped, *self.picked.waiting, *self.picked.lost):
-            delivery.ended = True  # A beat that finds it gone has not lost it.
+            delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
         for delivery, age in self.taken_over:
             signals.claim_taken_over.send_robust(sender=None, delivery=delivery, age=age)
         for delivery, reason, claim_age in self.skipped:
@@ -64,75 +67,78 @@ class Decided:
 
 
 def look(deliveries: Sequence[Delivery]) -> dict[Key, Claim]:
-    """Return what is known of the claims on their events, without a lock."""
-    return verbs.look(key_of(delivery) for delivery in deliveries if delivery not in completed)
+    """Read the existing claims on these deliveries' events without locking. Skip the events cached as completed."""
+    return claim_table.look(key_of(delivery) for delivery in deliveries if delivery not in completed)
 
 
-def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, Claim]) -> Decided:
+def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, Claim]) -> EventDecisions:
     """
-    Claim what can be claimed, settle what is skipped, put off what waits; the messages of `leased` are locked.
+    Claim each delivery's event if possible. Otherwise archive the job as skipped, or reschedule it to wait.
+
+    The caller must have locked the message rows of `leased`. `known` is the result of `look`.
 
     Locks: processed_events, and again messages.
     """
-    decided = Decided()
-    decided.picked.lost += [delivery for delivery in deliveries if delivery not in leased]
-    left = []
+    decisions = EventDecisions()
+    decisions.picked.lost += [delivery for delivery in deliveries if delivery not in leased]
+    remaining = []
     for delivery in deliveries:
         if delivery in leased:
             if delivery in completed:
-                decided.skipped.append((delivery, "cached", None))
+                decisions.skipped.append((delivery, "cached", None))
             else:
-                left.append(delivery)
-    now = {key: claim for key, claim in known.items() if not claim.silent}
-    for _ in range(TRIES):
-        free = [delivery for delivery in left if _may_be_claimed(delivery, now)]
-        taken = verbs.take(free)
-        for delivery in left:
+                remaining.append(delivery)
+    current = {key: claim for key, claim in known.items() if not claim.silent}
+    for _ in range(MAX_CLAIM_TRIES):
+        free = [delivery for delivery in remaining if _may_be_claimed(delivery, current)]
+        taken = claim_table.take(free)
+        for delivery in remaining:
             if delivery.id in taken:
-                decided.picked.taken.append(delivery)
+                decisions.picked.taken.append(delivery)
                 if (before := known.get(key_of(delivery))) is not None and before.silent:
-                    decided.taken_over.append((delivery, before.age))
-        left = [delivery for delivery in left if delivery.id not in taken]
-        now = verbs.look(map(key_of, left))
-        if all(key_of(delivery) in now for delivery in left):
+                    decisions.taken_over.append((delivery, before.age))
+        remaining = [delivery for delivery in remaining if delivery.id not in taken]
+        current = claim_table.look(map(key_of, remaining))
+        if all(key_of(delivery) in current for delivery in remaining):
             break
-    for delivery in left:
-        _judge(decided, delivery, now.get(key_of(delivery)))
-    decided.picked.skipped += [delivery for delivery, *_ in decided.skipped]
-    decided.picked.waiting += [delivery for delivery, _ in decided.waiting]
-    _store(decided)
-    return decided
+    for delivery in remaining:
+        _decide_unclaimed(decisions, delivery, current.get(key_of(delivery)))
+    decisions.picked.skipped += [delivery for delivery, *_ in decisions.skipped]
+    decisions.picked.waiting += [delivery for delivery, _ in decisions.waiting]
+    _store(decisions)
+    return decisions
 
 
-def _may_be_claimed(delivery: Delivery, now: Mapping[Key, Claim]) -> bool:
-    claim = now.get(key_of(delivery))
+def _may_be_claimed(delivery: Delivery, current: Mapping[Key, Claim]) -> bool:
+    claim = current.get(key_of(delivery))
     return claim is None or (claim.message, claim.delivery) == (delivery.id, delivery.delivery)
 
 
-def _judge(decided: Decided, delivery: Delivery, claim: Claim | None) -> None:
-    if claim is None or claim.silent:  # It has just changed: asked again in a moment.
-        decided.picked.contested.append(delivery)
+def _decide_unclaimed(decisions: EventDecisions, delivery: Delivery, claim: Claim | None) -> None:
+    """Decide what happens to a delivery that could not claim its event."""
+    if claim is None or claim.silent:  # The claim has just changed, so the worker tries again shortly.
+        decisions.picked.contested.append(delivery)
     elif claim.completed:
-        decided.skipped.append((delivery, "completed", claim.age))
+        decisions.skipped.append((delivery, "completed", claim.age))
     elif claim.message != delivery.id and claim.has_message:
-        decided.skipped.append((delivery, "owned", claim.age))
+        decisions.skipped.append((delivery, "owned", claim.age))
     elif delivery.level.suspect:
-        decided.picked.contested.append(delivery)
+        decisions.picked.contested.append(delivery)
     else:
-        decided.waiting.append((delivery, max(0.0, claim.remaining) + MARGIN))
+        decisions.waiting.append((delivery, max(0.0, claim.remaining) + EXPIRY_MARGIN_SECONDS))
 
 
-def _store(decided: Decided) -> None:
-    skipped = sorted(decided.skipped, key=lambda one: one[0].id)
+def _store(decisions: EventDecisions) -> None:
+    skipped = sorted(decisions.skipped, key=lambda one: one[0].id)
     if skipped:
         sql.SKIP.tuples(
             ids=[delivery.id for delivery, *_ in skipped],
             deliveries=[delivery.delivery for delivery, *_ in skipped],
             notes=[reason for _, reason, _ in skipped],
         )
-        verbs.count_skipped((reason, delivery.task) for delivery, reason, _ in skipped)
-    if waiting := sorted(decided.waiting, key=lambda one: one[0].id):
-        sql.PUT_OFF.tuples(
+        claim_table.count_skipped((reason, delivery.task) for delivery, reason, _ in skipped)
+    if waiting := sorted(decisions.waiting, key=lambda one: one[0].id):
+        sql.RESCHEDULE.tuples(
             **token_arrays([delivery for delivery, _ in waiting]),
             delays=[delay for _, delay in waiting],
             reasons=["owned"] * len(waiting),

@@ -16,22 +16,23 @@ from django_pgbus.idempotency import claims
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues import queue, sql, wake
-from django_pgbus.tasks.lifecycle.recovery import _evict, hand_back
+from django_pgbus.tasks.lifecycle.recovery import _free_slots, hand_back
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit
 from django_pgbus.tasks.outcomes import Discarded, RunNow
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
-MOST_SLOTS: Final = 10_000  # of one key, in one release
-DISCARDS: Final = 500  # parked tasks in one transaction
+MAX_SLOTS_PER_RELEASE: Final = 10_000  # slots freed by one call of `release`
+MAX_DISCARDS_PER_TRANSACTION: Final = 500  # parked jobs
 
 
 def run_now(ids: Iterable[int]) -> RunNow:
     """
-    Let tasks that wait for their time wait no longer, and return where each is now.
+    Make jobs due immediately, and report the new state of each.
 
-    What is delayed goes into the line as if it were due: fresh position, attempts and history as they are, with the slot
-    and the key that it kept. One that is parked until it is due asks for its slot or key now. Others are left alone.
+    A delayed job becomes ready at the back of its queue, and keeps its attempt count, error history, slot and key. A
+    job that is parked until a due time now competes for its slot or key. Other jobs are left unchanged.
+
     Locks: delayed, blocked_executions.
     """
     asked = frozenset(ids)
@@ -52,11 +53,12 @@ def run_now(ids: Iterable[int]) -> RunNow:
 
 def hand_back_running(ids: Iterable[int], seen_at: datetime | None = None) -> list[int]:
     """
-    Take tasks from the workers that run them and put them back into the line, no attempt counted; return which.
+    Take jobs away from their workers, requeue them without counting an attempt, and return their ids.
 
-    Their runs are fenced out: they can store nothing, and stop where they can once their worker's next beat tells it. Until
-    then another run may go on beside them. What was claimed after `seen_at` (a time of the database) is left alone, and
-    so is what is being discarded.
+    The old run can no longer store an outcome. Its worker finds out at the next heartbeat and stops the run if it can.
+    Until then, the old and the new run may overlap. Jobs claimed after `seen_at` (by the database's clock) and jobs
+    with a discard request are left unchanged.
+
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
     rows = retrying(lambda: sql.RUNNING_AS_SEEN.rows(ids=sorted(set(ids)), seen_at=seen_at))
@@ -65,21 +67,26 @@ def hand_back_running(ids: Iterable[int], seen_at: datetime | None = None) -> li
 
 def release(key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None) -> int:
     """
-    Free the slots of a key whose holders are not running under a lease, let in who waits, and return how many were freed.
+    Free the slots of a concurrency key, promote the jobs that wait for them, and return how many slots were freed.
 
-    With `even_running` all of them: a run that holds one is fenced out first and its job goes back into the line, but
-    it may go on computing until it learns of it, and another starts beside it. `only` names the (message, delivery) of
-    the runs that this was decided about; others keep their slots.
+    By default, a job that is running with a valid lease keeps its slot. With `even_running`, that job is requeued and
+    loses its slot too. Its old run may continue until the worker finds out, so the limit can be exceeded for that time.
+
+    `only` restricts `even_running` to the listed (job id, delivery number) pairs, normally those that the operator
+    confirmed.
+
     Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
-    return _evict(slots.of_key(stored(key), MOST_SLOTS), even_running=even_running, only=only)
+    return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE), even_running=even_running, only=only)
 
 
 def discard(ids: Iterable[int]) -> Discarded:
     """
-    Settle waiting tasks as discarded and mark running ones, and return which is which.
+    Archive waiting jobs as discarded, request a discard for running jobs, and report what happened to each.
 
-    A running one is told with its worker's next beat. A task that moves meanwhile is looked for again.
+    A running job's worker sees the request at its next heartbeat. If a job moves to another table during the call, the
+    discard is tried again.
+
     Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
     """
     asked = frozenset(ids)
@@ -93,7 +100,8 @@ def discard(ids: Iterable[int]) -> Discarded:
         gone |= now_gone
         marked |= now_marked
         if wanted := sorted(asked - gone - marked):
-            # Looked for without a lock: a second round would lock messages after others, so only if one has moved.
+            # Check without locking whether a job has moved. Another round would lock messages after other tables,
+            # against the lock order, so it runs only when needed.
             wanted = [row.id for row in sql.WAITING_OR_RUNNING.rows(ids=wanted)]
     return Discarded(settled=frozenset(gone), marked=frozenset(marked - gone), gone=asked - gone - marked)
 
@@ -117,17 +125,18 @@ def discard_parked(
     key: str, *, waits_for: str = "semaphore", up_to: int | None = None, seen_at: str | None = None
 ) -> int:
     """
-    Settle the parked tasks of one key as discarded, and return how many; they never run.
+    Archive the jobs that are parked on one key as discarded, and return the count.
 
-    Up to the highest id that was seen, and none parked since (`seen_at` is a time of the database), passing over what
-    somebody else has locked, each batch in a transaction of its own.
+    `up_to` (the highest job id) and `seen_at` (by the database's clock) restrict this to the jobs that the operator
+    saw. Locked rows are skipped. Jobs are discarded in chunks, each in a separate transaction.
+
     Locks: blocked_executions (skipping), uniqueness_keys.
     """
     highest = 2**63 - 1 if up_to is None else up_to
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            gone = parked.discard(parked.of_key(waits_for, stored(key), highest, DISCARDS, seen_at))
+            gone = parked.discard(parked.of_key(waits_for, stored(key), highest, MAX_DISCARDS_PER_TRANSACTION, seen_at))
             let_in_after_commit((), keys.free(sorted(gone)), counts.settled(failed=gone.values()))
             return len(gone)
 
@@ -138,25 +147,25 @@ def discard_parked(
 
 
 def discard_dead(ids: Iterable[int]) -> list[int]:
-    """Settle dead letters as discarded and return those that were there. Locks: dead_letters."""
+    """Archive dead letters as discarded, and return the ids of those that existed. Locks: dead_letters."""
     wanted = sorted(set(ids))
     return [row.id for row in retrying(lambda: sql.DISCARD_DEAD.rows(ids=wanted))]
 
 
 def find(id: int) -> Any:
-    """Return where a task is and what is known of it, or None."""
+    """Return a job's state and columns from whichever table holds it, or None if the job does not exist."""
     return FIND.row(id=id)
 
 
 def pause_queue(name: str, by: str = "") -> None:
-    """Stop claims from a queue within a second. Locks: queue_states."""
+    """Pause a queue, so that workers stop claiming from it within a second. Locks: queue_states."""
     queue.pause(name, by)
     wake.once_committed(lambda: wake.notify([["queue", name]]))
     signals.queue_paused.send_robust(sender=None, queue=name, by=by)
 
 
 def resume_queue(name: str, by: str = "") -> bool:
-    """Let a queue be claimed from again and return whether it was paused. Locks: queue_states."""
+    """Resume a queue, and return True if it was paused. Locks: queue_states."""
     was_paused = queue.resume(name)
     wake.once_committed(lambda: wake.notify([["queue", name]]))
     signals.queue_resumed.send_robust(sender=None, queue=name, by=by)

@@ -15,15 +15,17 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.message import Delivery, Token
-from django_pgbus.tasks.lifecycle.releasing import _return, _Returning, let_in_after_commit, settled
+from django_pgbus.tasks.lifecycle.releasing import _Requeue, _requeue, let_in_after_commit, settled
 from django_pgbus.tasks.outcomes import HeldMessage
 
 
 def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
     """
-    Move due messages into the line and return (queue, priority, suspect, position); parked ones become candidates.
+    Make due jobs ready, and return (queue, priority, suspect, position) for each delayed job that was moved.
 
-    Each is a transaction of its own. Locks: delayed (skipping), blocked_executions (skipping).
+    Parked jobs that are due become eligible for promotion. Each of the two steps runs in a separate transaction.
+
+    Locks: delayed (skipping), blocked_executions (skipping).
     """
     moved = retrying(lambda: delayed.move_due(queues))
     let_in_after_commit(*retrying(lambda: parked.make_due(queues)))
@@ -32,58 +34,69 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
 
 def hand_back(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool = False) -> list[int]:
     """
-    Put deliveries back into the line, no attempt counted, and return the ids of those that were still held.
+    Requeue claimed jobs without counting an attempt, and return the ids of those that were still leased.
 
-    Only for deliveries that are not running, or no longer; or else with `even_running`: then their claims of events stay
-    with them for as long as a lease lasts, so that no second run begins beside the first before that one was told.
-    An (id, delivery) without the time of its claim matches any claim with that number, so workers always pass a `Token`.
+    The jobs must not be running, unless `even_running` is set. In that case they keep their event claims until those
+    expire, so that a second run does not start before the first has been told to stop.
+
+    An (id, delivery) pair without a claim time matches any claim with that delivery number, so workers must always pass
+    a full `Token`.
+
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
-    return _return([_Returning(*token) for token in tokens], keeps_claims=even_running)
+    return _requeue([_Requeue(*token) for token in tokens], keeps_claims=even_running)
 
 
 def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
     """
-    Hand back what no other transaction is in the way of; return the ids that went back, and what is contested.
+    Requeue claimed jobs without counting an attempt, skipping those that another transaction has locked.
 
-    A worker waits for no caller: it asks for those again later.
+    Return the requeued ids and the skipped deliveries. A worker must not wait for an application's transaction, so it
+    tries the skipped deliveries again later.
+
     Locks: messages (skipping), semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def transition(some: Sequence[Delivery], wait: str | None) -> tuple[list[int], list[Delivery]]:
-        wait_at_most(wait)
-        locked = _contested(some)
-        return hand_back([d.token for d in some if d not in locked]), list(locked)
+    def transition(subset: Sequence[Delivery], lock_timeout: str | None) -> tuple[list[int], list[Delivery]]:
+        wait_at_most(lock_timeout)
+        locked = _contested(subset)
+        return hand_back([d.token for d in subset if d not in locked]), list(locked)
 
-    each = [done or ([], list(some)) for some, done in all_or_each(deliveries, transition)]
+    each = [done or ([], list(subset)) for subset, done in all_or_each(deliveries, transition)]
     return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
 
 
 def _contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
-    """Return the deliveries, still leased, whose message another transaction has locked. Locks: messages (skipping)."""
+    """
+    Return the deliveries that are still leased but whose row another transaction has locked.
+
+    Locks: messages (skipping).
+    """
     leases = set(sql.LEASES.tuples(ids=[d.id for d in deliveries]))
-    mine = [d for d in deliveries if (*d.token, True) in leases]
-    quiet = {id for (id,) in sql.LOCK_QUIET.tuples(ids=[d.id for d in mine])}
-    return {d for d in mine if d.id not in quiet}
+    leased = [d for d in deliveries if (*d.token, True) in leases]
+    locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=[d.id for d in leased])}
+    return {d for d in leased if d.id not in locked_here}
 
 
 def reap(held: Iterable[HeldMessage]) -> list[int]:
     """
-    Put what a dead process held back into the line, and return what was still its own.
+    Requeue the jobs of a worker process that has died, and return the ids of those that it still had leased.
 
-    What was running is a suspect, and so is everything where nobody knows what was. An attempt counts if it had
-    started; if a suspect ran in that process, only the suspect's (semantics 2.4).
+    Jobs that were running, or may have been, become suspects and are rerun in isolation. A job that had started is
+    charged an attempt. If a suspect was running in the process, only the suspect is charged, since it probably caused
+    the crash.
+
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     held = sorted(held, key=lambda message: message.id)
-    culprits = _culprits(held)
-    return _return(
+    running_suspects = _running_suspects(held)
+    return _requeue(
         [
-            _Returning(
+            _Requeue(
                 m.id,
                 m.delivery,
                 m.claimed_at,
-                counted=m.started and (not culprits or m.id in culprits),
+                counted=m.started and (not running_suspects or m.id in running_suspects),
                 suspect=m.running is not False,
             )
             for m in held
@@ -91,26 +104,29 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
     )
 
 
-def _culprits(held: Iterable[HeldMessage]) -> set[int]:
+def _running_suspects(held: Iterable[HeldMessage]) -> set[int]:
+    """Return the ids of the suspects that may have been running when the process died."""
     return {message.id for message in held if message.suspect and message.started and message.running is not False}
 
 
 def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
     """
-    Put messages whose lease lapsed back into the line as suspects, and return them.
+    Requeue jobs whose leases have expired, as suspects, and return their ids.
 
-    Each is tested again under its lock: one that was renewed meanwhile stays. What constrains it stays bound to it.
+    Each lease is checked again under the row lock, so a job that was renewed meanwhile is left alone. A requeued job
+    keeps its slot and its keys.
+
     Locks: messages (skipping).
     """
     wanted = sorted(set(ids))
 
     def transition() -> list[Any]:
         with transaction.atomic(using=database()):
-            released = sql.RELEASE_LAPSED.rows(ids=wanted, lease=f"{lease} seconds", lost=queue.LOST)
-            there = {row.id for row in released}
-            if rest := [id for id in wanted if id not in there]:
+            released = sql.REQUEUE_EXPIRED.rows(ids=wanted, lease=f"{lease} seconds", lost=queue.WORKER_LOST_MESSAGE)
+            requeued_ids = {row.id for row in released}
+            if rest := [id for id in wanted if id not in requeued_ids]:
                 unknown = [None] * len(rest)
-                marked = sql.SETTLE_MARKED.rows(
+                marked = sql.DISCARD_MARKED.rows(
                     ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
                 )
                 settled(
@@ -127,19 +143,26 @@ def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
 
 def presume_dead(limit: int) -> int:
     """
-    Fence out running holders that were silent for their `duration` and free their slots; return how many.
+    Free the slots of running jobs that have had no heartbeat for their limit's `duration`, and return the count.
 
-    Each goes back into the line as a suspect, under a raised delivery number, before its slot is free (semantics 4.5).
+    Before its slot is freed, each job is requeued as a suspect with a higher delivery number. The old run therefore
+    cannot store an outcome once another job has the slot.
+
     Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
     seen = slots.silent(limit)
-    freed = _evict(seen, even_running=False)
+    freed = _free_slots(seen, even_running=False)
     if freed:
         signals.holders_presumed_dead.send_robust(sender=None, count=freed)
     return freed
 
 
-def _evict(seen: Sequence[Seen], *, even_running: bool, only: Collection[tuple[int, int]] | None = None) -> int:
+def _free_slots(seen: Sequence[Seen], *, even_running: bool, only: Collection[tuple[int, int]] | None = None) -> int:
+    """
+    Free the given slots, and return how many were freed. A holder that is leased to a worker is requeued first.
+
+    A holder with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists that delivery.
+    """
     if not seen:
         return 0
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
@@ -147,18 +170,20 @@ def _evict(seen: Sequence[Seen], *, even_running: bool, only: Collection[tuple[i
 
     def transition() -> tuple[int, set[str]]:
         with transaction.atomic(using=database()):
-            quiet = {id for (id,) in sql.LOCK_QUIET.tuples(ids=ids)}
-            # A statement of its own: what was renewed before the lock was had is seen.
+            locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
+            # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
             states = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
             fenced_out = [
-                _Returning(row.id, row.delivery, counted=row.started, suspect=True)
+                _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
                 for row in states.values()
-                if row.id in quiet and row.leased
+                if row.id in locked_here and row.leased
                 if row.lapsed or (even_running and (only is None or (row.id, row.delivery) in only))
             ]
-            running = {row.id for row in states.values() if row.id not in quiet or row.leased}
+            running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
             freed = [key for _, key in slots.free_seen([slot for slot in seen if slot.message not in running])]
-            freed += slots.free(sorted(_return(fenced_out, queue.RELEASED if even_running else queue.LOST)))
+            freed += slots.free(
+                sorted(_requeue(fenced_out, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
+            )
             let_in_after_commit(freed, ())
             return len(freed), set(freed)
 

@@ -1,4 +1,9 @@
-"""Release the slots and keys that jobs hold, and promote the parked jobs that wait for them."""
+"""
+Release the slots and keys that jobs hold, and promote the parked jobs that wait for them.
+
+Requeueing is here too because the steps call each other: promoting a job may take a key from an unresponsive holder,
+which requeues that holder and releases its other resources.
+"""
 
 from __future__ import annotations
 
@@ -20,22 +25,22 @@ from django_pgbus.tasks import constraints
 from django_pgbus.tasks.batching import finish
 from django_pgbus.uniqueness import keys
 
-CHUNK: Final = 1000  # rows per statement
-WAITERS: Final = 100  # tried for one free key; the sweep goes on
+MAX_KEYS_PER_CALL: Final = 1000  # of each kind, per call of `let_in`; a sweep handles the rest
+MAX_WAITERS_PER_KEY: Final = 100  # parked jobs tried per free uniqueness key; a sweep handles the rest
 
 
-class _Returning(NamedTuple):
-    """A delivery that goes back into the line; `claimed_at` is None if this transaction has read and locked its row."""
+class _Requeue(NamedTuple):
+    """A delivery to requeue. `claimed_at` may be None if this transaction has read and locked the job's row."""
 
     id: int
     delivery: int
     claimed_at: int | None = None
-    counted: bool = False
-    suspect: bool = False
+    counted: bool = False  # whether the run counts as an attempt
+    suspect: bool = False  # whether to rerun the job in isolation
 
 
-class _Freed:
-    """What a transaction freed, or whoever it parked waits for: looked at again once it is committed."""
+class _PromotionHook:
+    """A commit hook that collects the concurrency keys, uniqueness keys and batches to check after a transaction."""
 
     __slots__ = ("batches", "keys", "semaphores", "spoken")
 
@@ -46,7 +51,7 @@ class _Freed:
         self.batches: set[int] = set()
 
     def speak(self) -> None:
-        """Let in whoever waits for it, and finish the batches of which these were the last."""
+        """Promote the jobs that wait for the collected keys, and finish the batches that have no jobs left."""
         self.spoken = True
         try:
             let_in(self.semaphores, self.keys)
@@ -63,12 +68,15 @@ def settled(
     claimed: Sequence[tuple[int, int]] = (),
 ) -> None:
     """
-    Let go of everything that constrained messages hold, since they are settled; who waits for it goes on.
+    Release the slots, uniqueness keys and event claims of settled jobs, and promote waiting jobs after the commit.
 
-    The one step of every way out, in the transaction that settles. Those of `waiting` only stopped running: they keep
-    their slot, without a lease, and the key they hold until they are executed. `succeeded` and `failed` are the batches
-    that count one member each, None for what belongs to none; `claimed` are deliveries of events that ended without having
-    done them.
+    Call this inside the transaction that settles the jobs.
+
+    ids: jobs that have ended. They release everything.
+    waiting: jobs that will run again. They keep their slot (without its lease) and their `until_executed` key.
+    succeeded, failed: one batch id per job, to be counted; None for a job outside a batch.
+    claimed: (id, delivery) of event deliveries that ended without handling their event.
+
     Locks: semaphore_slots, uniqueness_keys, processed_events.
     """
     ids, waiting = sorted(ids), sorted(waiting)
@@ -83,16 +91,18 @@ def let_in_after_commit(
     semaphores: Iterable[str], unique_keys: Iterable[str] = (), batches: Iterable[int] = ()
 ) -> None:
     """
-    Let in who waits for these once the caller's transaction, if there is one, is committed.
+    Promote the jobs that wait for these keys, after the caller's transaction commits.
 
-    Batches that nothing is outstanding of are finished then. Where Django runs no hooks (autocommit is off), the sweeps
-    find all of them. Locks: none.
+    The given batches are finished then too, if all their jobs have ended. Outside a transaction, both happen
+    immediately. With autocommit off, Django runs no commit hooks, and the periodic sweeps do this work instead.
+
+    Locks: none.
     """
     semaphores, unique_keys, batches = set(semaphores), set(unique_keys), set(batches)
     if not (semaphores or unique_keys or batches):
         return
     connection = connections[database()]
-    hook = hook_of(connection, _Freed) if connection.in_atomic_block else _Freed()
+    hook = hook_of(connection, _PromotionHook) if connection.in_atomic_block else _PromotionHook()
     hook.semaphores |= semaphores
     hook.keys |= unique_keys
     hook.batches |= batches
@@ -102,13 +112,15 @@ def let_in_after_commit(
 
 def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
     """
-    Promote parked tasks of these semaphores and uniqueness keys while there is room, and return how many.
+    Promote parked jobs whose concurrency slot or uniqueness key is free, and return the count.
 
-    Each promotion is a transaction of its own; best priority first, then the oldest. Many are left to the sweep.
+    Jobs are promoted by priority, and then oldest first. Each promotion runs in a separate transaction. One call does a
+    bounded amount of work and leaves the rest to the periodic sweep.
+
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
-    rows = slots.promote_while_there_is_room(list(semaphores)[:CHUNK], constraints.terms_of)
-    rows += _let_in_for_keys(set(list(unique_keys)[:CHUNK]))
+    rows = slots.promote_while_there_is_room(list(semaphores)[:MAX_KEYS_PER_CALL], constraints.terms_of)
+    rows += _promote_key_waiters(set(list(unique_keys)[:MAX_KEYS_PER_CALL]))
     if rows:
         wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in rows)
         signals.jobs_promoted.send_robust(sender=None, count=len(rows))
@@ -117,7 +129,9 @@ def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
 
 def finish_batches(ids: Iterable[int]) -> int:
     """
-    Finish those of these batches that nothing is outstanding of, and return how many; each is a transaction of its own.
+    Finish the given batches if all their jobs have ended, and return how many were finished.
+
+    Each batch is finished in a separate transaction.
 
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
@@ -128,51 +142,65 @@ def finish_batches(ids: Iterable[int]) -> int:
 
 def repair_batches(ids: Iterable[int]) -> int:
     """
-    Finish batches whose members are nowhere, these members counted as failed, and return how many.
+    Finish batches whose remaining jobs no longer exist, and return how many were finished.
 
-    Each is a transaction of its own. Locks: batches (skipping), batch_counts, uniqueness_keys.
+    The missing jobs are counted as failed. Each batch is finished in a separate transaction.
+
+    Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
     return finish_batches(finish.count_lost(ids))
 
 
-def _let_in_for_keys(wanted: set[str]) -> list[Any]:
+def _promote_key_waiters(wanted: set[str]) -> list[Any]:
+    """Promote one parked job for each of these uniqueness keys that is free, and return the promoted rows."""
     rows: list[Any] = []
-    for _ in range(WAITERS):
+    for _ in range(MAX_WAITERS_PER_KEY):
         if not (wanted := set(parked.waited_for_among(wanted))):
             break
         held = keys.holders(sorted(wanted))
         if held:
-            _take_over(sorted(held))
+            _free_expired_keys(sorted(held))
             held = keys.holders(sorted(held))
         if not (free := wanted - held.keys()):
             break
-        moved, pointed = _promoted_for(sorted(free))
+        moved, needs_slot = _promote_for_free_keys(sorted(free))
         rows += moved
-        let_go = slots.promote_while_there_is_room(
-            {semaphore for _, semaphore in pointed.values()}, constraints.terms_of
+        got_slot = slots.promote_while_there_is_room(
+            {semaphore for _, semaphore in needs_slot.values()}, constraints.terms_of
         )
-        rows += let_go
-        going = {row.id for row in let_go}
-        # One that found no slot waits for its semaphore now; the next may have the key.
-        wanted = {key for key, (id, _) in pointed.items() if id not in going}
+        rows += got_slot
+        got_slot_ids = {row.id for row in got_slot}
+        # A job that found no free slot now waits for its semaphore, so offer its key to the next parked job.
+        wanted = {key for key, (id, _) in needs_slot.items() if id not in got_slot_ids}
     return rows
 
 
-def _promoted_for(free: Sequence[str]) -> tuple[list[Any], dict[str, tuple[int, str]]]:
-    """Let in who waits for these keys; one that an open transaction has taken meanwhile is left to its end, or the sweep."""
+def _promote_for_free_keys(free: Sequence[str]) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+    """
+    Promote the next job for each free uniqueness key.
 
-    def transition(some: Sequence[str], wait: str | None) -> tuple[list[Any], dict[str, tuple[int, str]]]:
-        wait_at_most(wait)
-        moved, pointed, waiters = parked.promote_for_keys(some)
+    If an open transaction has taken a key meanwhile, skip that key. It is checked again after that transaction, or by
+    the periodic sweep.
+    """
+
+    def transition(subset: Sequence[str], lock_timeout: str | None) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+        wait_at_most(lock_timeout)
+        moved, needs_slot, waiters = parked.promote_for_keys(subset)
         keys.reserve(waiters)
-        return moved, pointed
+        return moved, needs_slot
 
     each = [done for _, done in all_or_each(free, transition) if done is not None]
-    return [row for moved, _ in each for row in moved], {key: to for _, pointed in each for key, to in pointed.items()}
+    return [row for moved, _ in each for row in moved], {
+        key: to for _, needs_slot in each for key, to in needs_slot.items()
+    }
 
 
-def _take_over(wanted: Sequence[str]) -> None:
-    """Free keys held by deliveries under no lease, each fenced out first. Locks: messages (skipping), uniqueness_keys."""
+def _free_expired_keys(wanted: Sequence[str]) -> None:
+    """
+    Free those of the given uniqueness keys whose holder has no valid lease. Requeue each holder first.
+
+    Locks: messages (skipping), uniqueness_keys.
+    """
     lease = get_settings().VISIBILITY_TIMEOUT
     silent = keys.silent(wanted, lease)
     if not silent:
@@ -180,54 +208,65 @@ def _take_over(wanted: Sequence[str]) -> None:
 
     def transition() -> list[str]:
         with transaction.atomic(using=database()):
-            fenced_out = _fenced_out([(h.message, h.delivery) for h in silent if h.delivery is not None])
-            # Who was fenced out has let its key go. Of those that were locked, and so live, the test in this statement
-            # leaves the key alone.
+            fenced_out = _requeue_expired([(h.message, h.delivery) for h in silent if h.delivery is not None])
+            # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `take_away`
+            # checks its lease again, so it keeps its key.
             return [holder.key for holder in silent if holder.message in fenced_out] + keys.take_away(silent)
 
     for key in retrying(transition):
         signals.key_taken_over.send_robust(sender=None, key=key)
 
 
-def _fenced_out(holders: Sequence[tuple[int, int]]) -> set[int]:
+def _requeue_expired(holders: Sequence[tuple[int, int]]) -> set[int]:
     """
-    Put silent deliveries (message, delivery) back into the line under a raised number, and return their messages.
+    Requeue those of the given (job id, delivery number) pairs whose lease has expired, and return their job ids.
 
-    One whose message somebody has locked lives, or is being settled. Locks: messages (skipping).
+    Requeueing increments the delivery number, so the old worker can no longer store an outcome. A locked row is
+    skipped, because its worker is alive or the job is being settled.
+
+    Locks: messages (skipping).
     """
     ids = sorted({message for message, _ in holders})
-    quiet = {id for (id,) in sql.LOCK_QUIET.tuples(ids=ids)}
-    # A statement of its own: what was renewed before the lock was had is seen.
+    locked = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
+    # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
     states = {
         row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
     }
     return set(
-        _return(
+        _requeue(
             [
-                _Returning(row.id, row.delivery, counted=row.started, suspect=True)
+                _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
                 for message, delivery in sorted(set(holders))
-                if (row := states.get(message)) and row.id in quiet
+                if (row := states.get(message)) and row.id in locked
                 if row.delivery == delivery and row.leased and row.lapsed
             ]
         )
     )
 
 
-def _return(rows: Sequence[_Returning], lost: str = queue.LOST, *, keeps_claims: bool = False) -> list[int]:
+def _requeue(
+    rows: Sequence[_Requeue], error_message: str = queue.WORKER_LOST_MESSAGE, *, keeps_claims: bool = False
+) -> list[int]:
+    """
+    Requeue deliveries, and return the ids of the requeued jobs. Jobs with a discard request are archived instead.
+
+    `error_message` is the error message to store for runs that count as an attempt. With `keeps_claims`, the jobs' event claims
+    are not released.
+    """
     if not rows:
         return []
 
     def transition() -> list[Any]:
         with transaction.atomic(using=database()):
-            returned = sql.RETURN_TO_LINE.rows(
-                **_arrays(rows),
+            returned = sql.REQUEUE.rows(
+                **_token_arrays(rows),
                 counted=[row.counted for row in rows],
                 suspects=[row.suspect for row in rows],
-                lost=lost,
+                lost=error_message,
             )
-            there = {row.id for row in returned}
-            rest = [row for row in rows if row.id not in there]
-            marked = sql.SETTLE_MARKED.rows(**_arrays(rest), lease="0 seconds") if rest else []
+            requeued_ids = {row.id for row in returned}
+            rest = [row for row in rows if row.id not in requeued_ids]
+            marked = sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds") if rest else []
             claimed = {row.id for row in (*returned, *marked) if row.event_id is not None and row.constrained}
             settled(
                 [row.id for row in marked if row.constrained and row.event_id is None],
@@ -242,7 +281,7 @@ def _return(rows: Sequence[_Returning], lost: str = queue.LOST, *, keeps_claims:
     return [row.id for row in returned]
 
 
-def _arrays(rows: Sequence[_Returning]) -> dict[str, list[Any]]:
+def _token_arrays(rows: Sequence[_Requeue]) -> dict[str, list[Any]]:
     return {
         "ids": [row.id for row in rows],
         "deliveries": [row.delivery for row in rows],
