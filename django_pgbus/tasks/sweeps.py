@@ -20,8 +20,8 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.uniqueness.sweeps import reap_keys
 
-IDS_PER_PAGE: Final = 500  # slots or batches per statement
-KEYS_PER_PAGE: Final = 1000  # keys per statement
+BATCH: Final = 500  # slots or batches per statement
+KEYS: Final = 1000  # keys per statement
 MAX_PAGES: Final = 10  # pages of keys, slots or batches per sweep
 
 
@@ -44,7 +44,7 @@ class GoOn:
         """
         found = tasks_sql.ANY_WAITING.row(lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
         count = move_forgotten() if found.delayed else 0
-        count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
+        count += lifecycle.presume_dead(BATCH) if found.silent else 0
         if found.parked:
             self._make_due()
             count += self._promote("semaphore") + self._promote("key")
@@ -58,10 +58,10 @@ class GoOn:
     def _promote(self, waits_for: str) -> int:
         count = 0
         for _ in range(MAX_PAGES):
-            keys = parked.waited_for(waits_for, self._after[waits_for], KEYS_PER_PAGE)
-            self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
+            keys = parked.waited_for(waits_for, self._after[waits_for], KEYS)
+            self._after[waits_for] = keys[-1] if len(keys) == KEYS else ""
             count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
-            if len(keys) < KEYS_PER_PAGE:
+            if len(keys) < KEYS:
                 break
         return count
 
@@ -124,8 +124,8 @@ class BatchEnder:
         """
         count = 0
         for _ in range(MAX_PAGES):
-            ids = counts.unfinished(self._after, IDS_PER_PAGE)
-            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
+            ids = counts.unfinished(self._after, BATCH)
+            self._after = ids[-1] if len(ids) == BATCH else 0
             count += lifecycle.finish_batches(ids) + lifecycle.repair_batches(ids)
             if not self._after:
                 break
@@ -138,7 +138,7 @@ def free_batch_keys() -> int:
 
     Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
     """
-    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS_PER_PAGE)]
+    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS)]
     lifecycle.let_in((), freed)
     return len(freed)
 

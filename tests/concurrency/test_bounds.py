@@ -98,7 +98,7 @@ def test_the_sweep_goes_on_where_it_left_off(monkeypatch):
     with as_if_it_died_before_it_looked():
         for number in range(5):
             enqueue(one, f"key-{number}")
-    monkeypatch.setattr(tasks_sweeps, "KEYS_PER_PAGE", 2)
+    monkeypatch.setattr(tasks_sweeps, "KEYS", 2)
     monkeypatch.setattr(tasks_sweeps, "MAX_PAGES", 1)
     sweep = GoOn()
     assert [sweep.sweep() for _ in range(4)] == [2, 2, 1, 0]

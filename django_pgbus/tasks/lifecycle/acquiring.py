@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Literal, NamedTuple
 from uuid import UUID
 
 from django_pgbus import signals
@@ -21,6 +21,15 @@ from django_pgbus.tasks.lifecycle.releasing import _free_expired_keys, _requeue_
 from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.uniqueness import keys
 from django_pgbus.uniqueness.keys import Wanted
+
+
+class _Acquired(NamedTuple):
+    """The result of one transaction that acquires slots and keys, and what to check after its commit."""
+
+    picked: PickedUp
+    semaphores: set[str]  # concurrency keys whose parked jobs may now be promotable
+    unique_keys: set[str]  # likewise for uniqueness keys
+    batches: set[int]  # batches that may have lost their last job
 
 
 def claim(line: Line, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
@@ -43,10 +52,10 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
     key is held, the job is parked or discarded, depending on `on_conflict`. Neither case counts as an attempt. A job
     for an idempotent event handler claims its event, is skipped, or waits (see `event_claims`).
 
-    A worker must not lock_timeout for an application's transaction. If another transaction has locked a job's row, slot or key,
+    A worker must not wait for an application's transaction. If another transaction has locked a job's row, slot or key,
     the job is reported as contested and the worker tries again later.
 
-    Keys held by unresponsive workers are freed first, in an earlier transaction. Jobs that lock_timeout for a slot or key that
+    Keys held by unresponsive workers are freed first, in an earlier transaction. Jobs that wait for a slot or key that
     this call releases are promoted after the commit.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
@@ -65,10 +74,8 @@ def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     if needed:
         _free_expired_keys(sorted({key.key for key in needed.values()}))
     picked = PickedUp()
-    for subset, taken in all_or_each(
-        deliveries, lambda subset, lock_timeout: _acquire_slot_and_key(subset, bound, lock_timeout)
-    ):
-        picked.add(PickedUp(contested=list(subset)) if taken is None else _after_acquiring(*taken))
+    for subset, acquired in all_or_each(deliveries, lambda some, timeout: _acquire_slot_and_key(some, bound, timeout)):
+        picked.add(PickedUp(contested=list(subset)) if acquired is None else _after_acquiring(acquired))
     if picked.parked:
         signals.jobs_parked.send_robust(sender=None, count=len(picked.parked))
     for delivery in picked.dropped:
@@ -82,7 +89,7 @@ def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
 def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
     known = event_claims.look(deliveries)
 
-    def fence_out(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
+    def requeue_holders(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
         wait_at_most(lock_timeout)
         return _requeue_expired(holders)
 
@@ -90,9 +97,8 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
         return event_claims.decide(subset, _lock_leased(subset, lock_timeout), known)
 
     if unresponsive := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
-        list(
-            all_or_each(unresponsive, fence_out)
-        )  # A holder whose row is locked is skipped and keeps its claim for now.
+        # A holder whose row is locked is skipped and keeps its claim for now.
+        list(all_or_each(unresponsive, requeue_holders))
     picked = PickedUp()
     for subset, decisions in all_or_each(deliveries, decide):
         picked.add(PickedUp(contested=list(subset)) if decisions is None else decisions.send_signals())
@@ -104,18 +110,19 @@ def _lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> se
     return {deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), patience=lock_timeout)}
 
 
-def _after_acquiring(picked: PickedUp, semaphores: set[str], unique_keys: set[str], batches: set[int]) -> PickedUp:
+def _after_acquiring(acquired: _Acquired) -> PickedUp:
     """After the commit, mark the deliveries that have ended and promote the jobs that can now run."""
+    picked = acquired.picked
     for delivery in (*picked.parked, *picked.dropped, *picked.lost):
         delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
     # A slot or key may have been freed while the job was being parked, so check again now that it is committed.
-    let_in_after_commit(semaphores, unique_keys, batches)
+    let_in_after_commit(acquired.semaphores, acquired.unique_keys, acquired.batches)
     return picked
 
 
 def _acquire_slot_and_key(
     deliveries: Sequence[Delivery], bound: dict[Delivery, Constraints], lock_timeout: str | None
-) -> tuple[PickedUp, set[str], set[str], set[int]]:
+) -> _Acquired:
     """Give each delivery both its slot and its key, or else park or discard it. Call this inside a transaction."""
     picked = PickedUp()
     leased = _lock_leased(deliveries, lock_timeout)
@@ -150,12 +157,12 @@ def _acquire_slot_and_key(
     # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
     freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
     batches = counts.settled(failed=[one.batch for one in gone.values() if one.discarded])
-    return picked, semaphores, {*freed, *waits_for_key.values()}, batches
+    return _Acquired(picked, semaphores, {*freed, *waits_for_key.values()}, batches)
 
 
 def _park_request(
     delivery: Delivery,
-    waits_for: Any,
+    waits_for: Literal["semaphore", "key"],
     key: str,
     limit: constraints.BoundLimit | None,
     *,

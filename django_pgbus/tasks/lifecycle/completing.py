@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import NamedTuple, TypeVar
 
 from django.db import connections, transaction
 
@@ -24,11 +24,31 @@ from django_pgbus.tasks.execution import final_failure
 from django_pgbus.tasks.lifecycle import event_claims
 from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
+from django_pgbus.tasks.lifecycle.rows import (
+    FoundJobRow,
+)
 from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
 Outcome = TypeVar("Outcome", Success, PutOff, GaveUp)
+
+# The settling statements return plain tuples, because naming the columns would cost time for every job.
+_SucceededRow = tuple[int, int | None]  # job id, batch id
+_FailedRow = tuple[int, bool, int | None]  # job id, whether it was discarded instead, batch id
+Row = TypeVar("Row", _SucceededRow, _FailedRow)
+
+
+class _SettledJob(NamedTuple):
+    """A row of a settling statement, with named columns. Built only for jobs with constraints or a batch."""
+
+    id: int
+    discarded: bool
+    batch: int | None
+
+    @classmethod
+    def from_row(cls, row: _SucceededRow | _FailedRow) -> _SettledJob:
+        return cls(row[0], False, row[1]) if len(row) == 2 else cls(*row)
 
 
 def succeed(successes: Sequence[Success], now: float) -> set[int]:
@@ -41,7 +61,7 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def settle(ordered: Sequence[Success]) -> list[Any]:
+    def settle(ordered: Sequence[Success]) -> list[_SucceededRow]:
         return sql.SUCCEED.tuples(
             **token_arrays([s.delivery for s in ordered]),
             results=texts([s.result for s in ordered]),
@@ -76,7 +96,7 @@ def put_off(reschedules: Sequence[PutOff], now: float) -> dict[int, bool]:
     if not others:
         return rows
 
-    def settle(ordered: Sequence[PutOff]) -> list[Any]:
+    def settle(ordered: Sequence[PutOff]) -> list[_FailedRow]:
         return sql.RESCHEDULE.tuples(
             **token_arrays([p.delivery for p in ordered]),
             delays=[p.delay for p in ordered],
@@ -123,7 +143,7 @@ def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def settle(ordered: Sequence[GaveUp]) -> list[Any]:
+    def settle(ordered: Sequence[GaveUp]) -> list[_FailedRow]:
         return sql.DEAD_LETTER.tuples(
             **token_arrays([g.delivery for g in ordered]),
             reasons=[g.reason for g in ordered],
@@ -144,20 +164,18 @@ class _ClaimsLost(Exception):
 
 
 def _settle(
-    settle: Callable[[Sequence[Outcome]], list[Any]],
+    settle: Callable[[Sequence[Outcome]], list[Row]],
     outcomes: Sequence[Outcome],
     *,
     will_run_again: bool = False,
     succeeded: bool = False,
-) -> list[Any]:
+) -> list[Row]:
     """
-    Run the statement in `settle`, and return its rows. Each starts with the job id and ends with the batch id.
+    Run the statement in `settle`, and return its rows.
 
     The same transaction releases the jobs' slots, keys and event claims, and updates the counts of their batches. If no
-    job has constraints or a batch, the statement runs alone, without BEGIN.
-
-    With `will_run_again`, the jobs will run again, so they keep their slot and their `until_executed` key. The second column of
-    a row is then True if the job was discarded instead.
+    job has constraints or a batch, the statement runs alone, without BEGIN. With `will_run_again`, jobs that were not
+    discarded keep their slot and their `until_executed` key.
     """
     ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
     if all(o.delivery.constraints is None and o.delivery.batch is None for o in ordered):
@@ -165,15 +183,16 @@ def _settle(
     constrained = {o.delivery.id for o in ordered if o.delivery.constraints is not None and o.delivery.event is None}
     claimed = {o.delivery.id: o.delivery for o in ordered if event_claims.claims(o.delivery)}
 
-    def transition() -> list[Any]:
+    def transition() -> list[Row]:
         with transaction.atomic(using=database()):
             rows = settle(ordered)
-            mine = {row[0] for row in rows}
-            waiting = {row[0] for row in rows if will_run_again and not row[1]}
-            batches = [row[-1] for row in rows if row[0] not in waiting]
-            ended = [delivery for id, delivery in claimed.items() if id in mine]
+            jobs = [_SettledJob.from_row(row) for row in rows]
+            settled_ids = {job.id for job in jobs}
+            waiting = {job.id for job in jobs if will_run_again and not job.discarded}
+            batches = [job.batch for job in jobs if job.id not in waiting]
+            ended = [delivery for id, delivery in claimed.items() if id in settled_ids]
             settled(
-                sorted(constrained & mine - waiting),
+                sorted(constrained & settled_ids - waiting),
                 sorted(constrained & waiting),
                 succeeded=batches if succeeded else (),
                 failed=() if succeeded else batches,
@@ -192,9 +211,9 @@ def _settle(
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
     """Return the ids of the deliveries whose outcome is already stored. Use this after losing the reply to a COMMIT."""
-    mine = {d.id: d for d in deliveries}
-    rows = [row for row in sql.SETTLED.rows(ids=sorted(mine)) if mine[row.id].enqueued_at == moment(row.enqueued_at)]
-    return {row.id for row in rows if mine[row.id].delivery == row.delivery}
+    by_id = {d.id: d for d in deliveries}
+    rows = [row for row in sql.SETTLED.rows(ids=sorted(by_id)) if by_id[row.id].enqueued_at == moment(row.enqueued_at)]
+    return {row.id for row in rows if by_id[row.id].delivery == row.delivery}
 
 
 def fail_timed_out(
@@ -209,7 +228,7 @@ def fail_timed_out(
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
-    row = FIND.row(id=id)
+    row: FoundJobRow | None = FIND.row(id=id)
     if row is None or row.state != "running" or row.delivery != delivery:
         return None
     current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]

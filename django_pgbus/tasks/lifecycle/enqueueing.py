@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from django.db import transaction
 
@@ -17,6 +17,11 @@ from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.lifecycle.admission import Admission, Candidate
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit
+from django_pgbus.tasks.lifecycle.rows import (
+    ReadyRow,
+    StoredJobRow,
+    notify_ready,
+)
 from django_pgbus.tasks.outcomes import Enqueued, Entered, NewWork, Redriven
 
 MAX_ROWS_PER_INSERT: Final = 1000
@@ -98,30 +103,33 @@ def redrive(ids: Iterable[int]) -> Redriven:
     """
     wanted = sorted(set(ids))
 
-    def transition() -> tuple[list[Any], list[int], dict[int, Entered], dict[int, int]]:
+    def transition() -> tuple[Redriven, list[ReadyRow]]:
         with transaction.atomic(using=database()):
-            letters = sql.LOCK_DEAD.rows(ids=wanted)
-            # A job with invalid constraints skips admission. Its attempts then fail, and it is dead-lettered with that
-            # error.
+            letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
+            # A job with invalid constraints skips admission. It then fails and is dead-lettered with that error.
             bound = {
                 letter.id: one for letter in letters if (one := constraints.readable(letter.constraints)).at_entrance
             }
-            again = _admit_dead_letters([letter for letter in letters if letter.id in bound], bound)
-            entered = [id for id, entered in again.items() if isinstance(entered, Enqueued)]
-            refused: dict[int, Entered] = {id: why for id, why in again.items() if not isinstance(why, Enqueued)}
-            if entered:
-                sql.DELETE_DEAD.count(ids=entered)
-            free = [letter.id for letter in letters if letter.id not in bound]
-            members = {letter.id: letter.batch_id for letter in letters if letter.batch_id is not None}
-            return sql.REDRIVE.rows(ids=free) if free else [], entered, refused, members
+            outcomes = _admit_dead_letters([letter for letter in letters if letter.id in bound], bound)
+            admitted = [id for id, outcome in outcomes.items() if isinstance(outcome, Enqueued)]
+            if admitted:
+                sql.DELETE_DEAD.count(ids=admitted)
+            unconstrained = [letter.id for letter in letters if letter.id not in bound]
+            ready: list[ReadyRow] = sql.REDRIVE.rows(ids=unconstrained) if unconstrained else []
+            redriven_ids = sorted([*admitted, *(row.id for row in ready)])
+            batches = {letter.id: letter.batch_id for letter in letters if letter.batch_id is not None}
+            return Redriven(
+                ids=redriven_ids,
+                refused={id: outcome for id, outcome in outcomes.items() if not isinstance(outcome, Enqueued)},
+                members={id: batches[id] for id in redriven_ids if id in batches},
+            ), ready
 
-    rows, entered, refused, members = retrying(transition)
-    wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in rows)
-    ids = sorted([*entered, *(row.id for row in rows)])
-    return Redriven(ids=ids, refused=refused, members={id: members[id] for id in ids if id in members})
+    redriven, ready = retrying(transition)
+    notify_ready(ready)
+    return redriven
 
 
-def _admit_dead_letters(letters: Sequence[Any], bound: dict[int, Constraints]) -> dict[int, Entered]:
+def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constraints]) -> dict[int, Entered]:
     candidates = [
         Candidate(
             NewWork(

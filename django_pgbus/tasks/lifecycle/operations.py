@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from datetime import datetime
-from typing import Any, Final
+from typing import Final
 
 from django.db import transaction
 
@@ -18,6 +18,12 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.queues import queue, sql, wake
 from django_pgbus.tasks.lifecycle.recovery import _free_slots, hand_back
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit
+from django_pgbus.tasks.lifecycle.rows import (
+    DiscardedRow,
+    FoundJobRow,
+    ReadyRow,
+    notify_ready,
+)
 from django_pgbus.tasks.outcomes import Discarded, RunNow
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
@@ -38,15 +44,15 @@ def run_now(ids: Iterable[int]) -> RunNow:
     asked = frozenset(ids)
     wanted = sorted(asked)
 
-    def transition() -> tuple[list[Any], set[int]]:
+    def transition() -> tuple[list[ReadyRow], set[int]]:
         with transaction.atomic(using=database()):
-            moved = sql.RUN_NOW.rows(ids=wanted)
+            moved: list[ReadyRow] = sql.RUN_NOW.rows(ids=wanted)
             candidates, semaphores, unique_keys = parked.make_due_now(wanted)
             let_in_after_commit(semaphores, unique_keys)
             return moved, candidates
 
     moved, candidates = retrying(transition)
-    wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in moved)
+    notify_ready(moved)
     in_line = frozenset(row.id for row in moved)
     return RunNow(in_line=in_line, parked=frozenset(candidates), left=asked - in_line - candidates)
 
@@ -108,7 +114,7 @@ def discard(ids: Iterable[int]) -> Discarded:
 
 def _discard_once(wanted: list[int]) -> tuple[set[int], set[int]]:
     with transaction.atomic(using=database()):
-        waiting = sql.DISCARD_READY.rows(ids=wanted)
+        waiting: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted)
         marked = {row.id for row in sql.MARK_DISCARD.rows(ids=wanted)}
         waiting += sql.DISCARD_DELAYED.rows(ids=wanted)
         constrained = sorted(row.id for row in waiting if row.constrained)
@@ -152,9 +158,10 @@ def discard_dead(ids: Iterable[int]) -> list[int]:
     return [row.id for row in retrying(lambda: sql.DISCARD_DEAD.rows(ids=wanted))]
 
 
-def find(id: int) -> Any:
+def find(id: int) -> FoundJobRow | None:
     """Return a job's state and columns from whichever table holds it, or None if the job does not exist."""
-    return FIND.row(id=id)
+    row: FoundJobRow | None = FIND.row(id=id)
+    return row
 
 
 def pause_queue(name: str, by: str = "") -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Any
 
 from django.db import transaction
 
@@ -13,9 +12,15 @@ from django_pgbus.concurrency.slots import Seen
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
-from django_pgbus.queues import delayed, queue, sql, wake
+from django_pgbus.queues import delayed, queue, sql
 from django_pgbus.queues.message import Delivery, Token
 from django_pgbus.tasks.lifecycle.releasing import _Requeue, _requeue, let_in_after_commit, settled
+from django_pgbus.tasks.lifecycle.rows import (
+    DiscardedRow,
+    LeaseStateRow,
+    ReadyRow,
+    notify_ready,
+)
 from django_pgbus.tasks.outcomes import HeldMessage
 
 
@@ -120,13 +125,15 @@ def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
     """
     wanted = sorted(set(ids))
 
-    def transition() -> list[Any]:
+    def transition() -> list[ReadyRow]:
         with transaction.atomic(using=database()):
-            released = sql.REQUEUE_EXPIRED.rows(ids=wanted, lease=f"{lease} seconds", lost=queue.WORKER_LOST_MESSAGE)
+            released: list[ReadyRow] = sql.REQUEUE_EXPIRED.rows(
+                ids=wanted, lease=f"{lease} seconds", lost=queue.WORKER_LOST_MESSAGE
+            )
             requeued_ids = {row.id for row in released}
             if rest := [id for id in wanted if id not in requeued_ids]:
                 unknown = [None] * len(rest)
-                marked = sql.DISCARD_MARKED.rows(
+                marked: list[DiscardedRow] = sql.DISCARD_MARKED.rows(
                     ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
                 )
                 settled(
@@ -137,7 +144,7 @@ def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
             return released
 
     released = retrying(transition) if wanted else []
-    wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in released)
+    notify_ready(released)
     return [row.id for row in released]
 
 
@@ -168,12 +175,12 @@ def _free_slots(seen: Sequence[Seen], *, even_running: bool, only: Collection[tu
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
     ids = sorted(slot.message for slot in seen)
 
-    def transition() -> tuple[int, set[str]]:
+    def transition() -> int:
         with transaction.atomic(using=database()):
             locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
             # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-            states = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
-            fenced_out = [
+            states: dict[int, LeaseStateRow] = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
+            to_requeue = [
                 _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
                 for row in states.values()
                 if row.id in locked_here and row.leased
@@ -182,9 +189,9 @@ def _free_slots(seen: Sequence[Seen], *, even_running: bool, only: Collection[tu
             running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
             freed = [key for _, key in slots.free_seen([slot for slot in seen if slot.message not in running])]
             freed += slots.free(
-                sorted(_requeue(fenced_out, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
+                sorted(_requeue(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
             )
             let_in_after_commit(freed, ())
-            return len(freed), set(freed)
+            return len(freed)
 
-    return retrying(transition)[0]
+    return retrying(transition)

@@ -8,7 +8,7 @@ which requeues that holder and releases its other resources.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from django.db import connections, transaction
 
@@ -23,6 +23,13 @@ from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
 from django_pgbus.queues import queue, sql, wake
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.batching import finish
+from django_pgbus.tasks.lifecycle.rows import (
+    DiscardedRow,
+    LeaseStateRow,
+    ReadyRow,
+    RequeuedRow,
+    notify_ready,
+)
 from django_pgbus.uniqueness import keys
 
 MAX_KEYS_PER_CALL: Final = 1000  # of each kind, per call of `let_in`; a sweep handles the rest
@@ -37,6 +44,13 @@ class _Requeue(NamedTuple):
     claimed_at: int | None = None
     counted: bool = False  # whether the run counts as an attempt
     suspect: bool = False  # whether to rerun the job in isolation
+
+
+class _KeyPromotion(NamedTuple):
+    """The result of promoting jobs that waited for uniqueness keys."""
+
+    ready: list[ReadyRow]
+    needs_slot: dict[str, tuple[int, str]]  # uniqueness key: (id of its next job, the semaphore that job now waits for)
 
 
 class _PromotionHook:
@@ -119,10 +133,10 @@ def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
 
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
-    rows = slots.promote_while_there_is_room(list(semaphores)[:MAX_KEYS_PER_CALL], constraints.terms_of)
+    rows: list[ReadyRow] = slots.promote_while_there_is_room(list(semaphores)[:MAX_KEYS_PER_CALL], constraints.terms_of)
     rows += _promote_key_waiters(set(list(unique_keys)[:MAX_KEYS_PER_CALL]))
     if rows:
-        wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in rows)
+        notify_ready(rows)
         signals.jobs_promoted.send_robust(sender=None, count=len(rows))
     return len(rows)
 
@@ -151,9 +165,9 @@ def repair_batches(ids: Iterable[int]) -> int:
     return finish_batches(finish.count_lost(ids))
 
 
-def _promote_key_waiters(wanted: set[str]) -> list[Any]:
+def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
     """Promote one parked job for each of these uniqueness keys that is free, and return the promoted rows."""
-    rows: list[Any] = []
+    rows: list[ReadyRow] = []
     for _ in range(MAX_WAITERS_PER_KEY):
         if not (wanted := set(parked.waited_for_among(wanted))):
             break
@@ -165,7 +179,7 @@ def _promote_key_waiters(wanted: set[str]) -> list[Any]:
             break
         moved, needs_slot = _promote_for_free_keys(sorted(free))
         rows += moved
-        got_slot = slots.promote_while_there_is_room(
+        got_slot: list[ReadyRow] = slots.promote_while_there_is_room(
             {semaphore for _, semaphore in needs_slot.values()}, constraints.terms_of
         )
         rows += got_slot
@@ -175,7 +189,7 @@ def _promote_key_waiters(wanted: set[str]) -> list[Any]:
     return rows
 
 
-def _promote_for_free_keys(free: Sequence[str]) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+def _promote_for_free_keys(free: Sequence[str]) -> _KeyPromotion:
     """
     Promote the next job for each free uniqueness key.
 
@@ -183,16 +197,17 @@ def _promote_for_free_keys(free: Sequence[str]) -> tuple[list[Any], dict[str, tu
     the periodic sweep.
     """
 
-    def transition(subset: Sequence[str], lock_timeout: str | None) -> tuple[list[Any], dict[str, tuple[int, str]]]:
+    def transition(subset: Sequence[str], lock_timeout: str | None) -> _KeyPromotion:
         wait_at_most(lock_timeout)
         moved, needs_slot, waiters = parked.promote_for_keys(subset)
         keys.reserve(waiters)
-        return moved, needs_slot
+        return _KeyPromotion(moved, needs_slot)
 
     each = [done for _, done in all_or_each(free, transition) if done is not None]
-    return [row for moved, _ in each for row in moved], {
-        key: to for _, needs_slot in each for key, to in needs_slot.items()
-    }
+    return _KeyPromotion(
+        ready=[row for done in each for row in done.ready],
+        needs_slot={key: waiter for done in each for key, waiter in done.needs_slot.items()},
+    )
 
 
 def _free_expired_keys(wanted: Sequence[str]) -> None:
@@ -202,16 +217,16 @@ def _free_expired_keys(wanted: Sequence[str]) -> None:
     Locks: messages (skipping), uniqueness_keys.
     """
     lease = get_settings().VISIBILITY_TIMEOUT
-    silent = keys.silent(wanted, lease)
-    if not silent:
+    expired = keys.silent(wanted, lease)
+    if not expired:
         return
 
     def transition() -> list[str]:
         with transaction.atomic(using=database()):
-            fenced_out = _requeue_expired([(h.message, h.delivery) for h in silent if h.delivery is not None])
+            requeued = _requeue_expired([(h.message, h.delivery) for h in expired if h.delivery is not None])
             # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `take_away`
             # checks its lease again, so it keeps its key.
-            return [holder.key for holder in silent if holder.message in fenced_out] + keys.take_away(silent)
+            return [holder.key for holder in expired if holder.message in requeued] + keys.take_away(expired)
 
     for key in retrying(transition):
         signals.key_taken_over.send_robust(sender=None, key=key)
@@ -229,7 +244,7 @@ def _requeue_expired(holders: Sequence[tuple[int, int]]) -> set[int]:
     ids = sorted({message for message, _ in holders})
     locked = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
     # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-    states = {
+    states: dict[int, LeaseStateRow] = {
         row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
     }
     return set(
@@ -250,15 +265,14 @@ def _requeue(
     """
     Requeue deliveries, and return the ids of the requeued jobs. Jobs with a discard request are archived instead.
 
-    `error_message` is the error message to store for runs that count as an attempt. With `keeps_claims`, the jobs' event claims
-    are not released.
+    `error_message` is stored for runs that count as an attempt. With `keeps_claims`, event claims are not released.
     """
     if not rows:
         return []
 
-    def transition() -> list[Any]:
+    def transition() -> list[RequeuedRow]:
         with transaction.atomic(using=database()):
-            returned = sql.REQUEUE.rows(
+            returned: list[RequeuedRow] = sql.REQUEUE.rows(
                 **_token_arrays(rows),
                 counted=[row.counted for row in rows],
                 suspects=[row.suspect for row in rows],
@@ -266,22 +280,25 @@ def _requeue(
             )
             requeued_ids = {row.id for row in returned}
             rest = [row for row in rows if row.id not in requeued_ids]
-            marked = sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds") if rest else []
-            claimed = {row.id for row in (*returned, *marked) if row.event_id is not None and row.constrained}
+            marked: list[DiscardedRow] = (
+                sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds") if rest else []
+            )
+            changed: list[RequeuedRow | DiscardedRow] = [*returned, *marked]
+            claimed = {row.id for row in changed if row.event_id is not None and row.constrained}
             settled(
                 [row.id for row in marked if row.constrained and row.event_id is None],
                 [row.id for row in returned if row.constrained and row.event_id is None],
                 failed=[row.batch_id for row in marked],
-                claimed=[] if keeps_claims else [(id, delivery) for id, delivery, *_ in rows if id in claimed],
+                claimed=[] if keeps_claims else [(row.id, row.delivery) for row in rows if row.id in claimed],
             )
             return returned
 
     returned = retrying(transition)
-    wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in returned)
+    notify_ready(returned)
     return [row.id for row in returned]
 
 
-def _token_arrays(rows: Sequence[_Requeue]) -> dict[str, list[Any]]:
+def _token_arrays(rows: Sequence[_Requeue]) -> dict[str, list[int | None]]:
     return {
         "ids": [row.id for row in rows],
         "deliveries": [row.delivery for row in rows],
