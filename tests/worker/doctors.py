@@ -67,7 +67,7 @@ def findings(subject: str | None = None) -> list[Finding]:
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(project, "configuration", lambda: ())
         if subject is not None:
-            patched.setattr(doctor, "LOOKS", {subject: doctor.LOOKS[subject]})
+            patched.setattr(doctor, "CHECKS", {subject: doctor.CHECKS[subject]})
         return [one for one in doctor.examine() if subject in {None, one.subject}]
 
 

@@ -1,4 +1,4 @@
-"""What `pgbus_doctor` asks the server about itself and about our tables as they stand in its catalog; all of it reads."""
+"""Read-only SQL with which `pgbus_doctor` inspects the server and the pgbus tables in PostgreSQL's catalog."""
 
 from django_pgbus.postgres import Statement
 
@@ -10,7 +10,8 @@ SERVER = Statement(
            extract(epoch FROM statement_timestamp())::float8 AS clock
     """
 )
-# As a new session of this role has them: the doctor's own has changed some.
+# Read `reset_val`, the value that a new session of this role gets, because the doctor has changed some settings in its
+# own session.
 SETTINGS = Statement(
     sql="""
     SELECT setting.name, setting.reset_val AS value
@@ -19,9 +20,9 @@ SETTINGS = Statement(
     ORDER BY setting.name
     """
 )
-# A limit of -1 is none. `reserved_connections` is of PostgreSQL 16. Without pg_read_all_stats the backend_type of other
-# roles' sessions is NULL; a client is then recognized by having both a role and a database.
-ROOM = Statement(
+# A connection limit of -1 means unlimited. `reserved_connections` exists from PostgreSQL 16. Without pg_read_all_stats,
+# the backend_type of other roles' sessions is NULL; a client is then recognized by having both a role and a database.
+CONNECTION_LIMITS = Statement(
     sql="""
     SELECT current_setting('max_connections')::int
                - current_setting('superuser_reserved_connections')::int
@@ -47,10 +48,11 @@ ROLE = Statement(
            pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all
     """
 )
-# Tables, sequences and logs. Partitions are reached through their log, and an identity column needs no privilege on its
-# sequence. Claims read pgbus_position like a table, and a worker reads django_migrations when it starts. A log is managed
-# by its owner, or through the SECURITY DEFINER functions if they have the same owner.
-LACKING = Statement(
+# Find missing privileges on pgbus tables, sequences and stream tables. Partitions are accessed through their parent
+# table, and an identity column needs no privilege on its sequence, so both are skipped. Workers SELECT from the
+# sequence pgbus_position when they claim jobs, and from django_migrations at startup. A role can manage a stream's
+# partitions if it owns the stream's table, or if that table and the SECURITY DEFINER functions have the same owner.
+MISSING_PRIVILEGES = Statement(
     sql="""
     SELECT ours.relname::text AS name,
            ARRAY(
@@ -93,7 +95,7 @@ LACKING = Statement(
     LIMIT 2000
     """
 )
-# Asked when none of our tables is visible: PostgreSQL leaves a schema without USAGE out of the search path.
+# Used when no pgbus table is visible: PostgreSQL leaves a schema out of the search path if the role lacks USAGE on it.
 CLOSED_SCHEMAS = Statement(
     sql="""
     SELECT ours.relnamespace::regnamespace::text AS name
@@ -104,8 +106,9 @@ CLOSED_SCHEMAS = Statement(
     LIMIT 20
     """
 )
-# Everybody may execute these unless that was revoked. The trigger function is checked only when a trigger is created.
-LACKING_FUNCTIONS = Statement(
+# Every role may execute these functions unless that privilege was revoked. The trigger function is not included,
+# because PostgreSQL checks its privilege only when a trigger is created.
+FORBIDDEN_FUNCTIONS = Statement(
     sql="""
     SELECT routine.oid::regprocedure::text AS name
     FROM pg_proc AS routine
@@ -116,7 +119,7 @@ LACKING_FUNCTIONS = Statement(
     LIMIT 100
     """
 )
-LACKING_VIEWS = Statement(
+FORBIDDEN_VIEWS = Statement(
     sql="""
     SELECT wanted.name
     FROM unnest(%(names)s::text[]) AS wanted (name)
@@ -125,7 +128,7 @@ LACKING_VIEWS = Statement(
     """
 )
 
-# --- what migrations made -----------------------------------------------------------------------------
+# --- objects created by migrations ---
 
 COLUMNS = Statement(
     sql="""
@@ -143,7 +146,7 @@ COLUMNS = Statement(
     LIMIT 5000
     """
 )
-# An expression in an index is a column without a name.
+# In `columns`, an index expression appears as an empty string.
 INDEXES = Statement(
     sql="""
     SELECT ours.relname::text AS table_name,
@@ -191,7 +194,7 @@ CONSTRAINTS = Statement(
     LIMIT 5000
     """
 )
-FUNCTION_IS_THERE = Statement(
+FUNCTION_EXISTS = Statement(
     sql="""
     SELECT to_regproc(%(name)s::text) IS NOT NULL AS is_there
     """
@@ -208,7 +211,8 @@ APPLIED = Statement(
 
 # --- sequences ----------------------------------------------------------------------------------------
 
-# A sequence that was never used has no last value; nor has one that the role may not read, before PostgreSQL 17 an error.
+# `last` is 0 for a sequence that was never used, and NULL for one that the role may not read. The privilege is tested
+# first because reading without it raises an error before PostgreSQL 17.
 SEQUENCES = Statement(
     sql="""
     SELECT ours.relname::text AS name,

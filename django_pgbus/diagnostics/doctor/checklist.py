@@ -1,9 +1,9 @@
 """
-`pgbus_doctor`: what could keep jobs from running here, each look in one line.
+List and run the checks of `pgbus_doctor`, which finds problems that could keep jobs from running.
 
-The system checks come first, since most of what can be wrong can be known without a worker. Then the looks at the
-living system: they read and change nothing, are bounded (rows and seconds), and know nothing of each other; one that
-cannot be made says so, and the next is made all the same.
+Django's system checks run first, since they find most problems without a worker. The other checks inspect the live
+database. They are read-only, independent of each other, and limited in rows and time. A check that raises an exception
+is reported as a finding, and the remaining checks still run.
 """
 
 from __future__ import annotations
@@ -25,59 +25,61 @@ from django_pgbus.diagnostics.doctor import (
     workload,
 )
 from django_pgbus.diagnostics.doctor import streams as doctor_streams
-from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade, Look
+from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade, Check
 from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
 
-LOOK_TAKES: Final = 5.0  # seconds that a statement may take
+STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # per SQL statement
 
-LOOKS: Final[dict[str, Look]] = {
+CHECKS: Final[dict[str, Check]] = {
     "database": server.server,
-    "settings": settings.look,
+    "settings": settings.check,
     "schema": schema.migrations,
     "tables": schema.tables,
-    "sequences": sequences.look,
-    "permissions": permissions.look,
+    "sequences": sequences.check,
+    "permissions": permissions.check,
     "notifications": server.notifications,
-    "connections": server.room,
+    "connections": server.connection_limits,
     "workers": workload.workers,
     "queues": workload.queues,
     "tasks": workload.tasks,
     "events": workload.events,
-    "schedules": schedules.look,
-    "streams": doctor_streams.look,
+    "schedules": schedules.check,
+    "streams": doctor_streams.check,
     "autovacuum": vacuum.tables,
     "transactions": vacuum.transactions,
 }
 
 
 def examine() -> Findings:
-    """Yield what is found, one look after the other."""
-    yield from _look("configuration", project.configuration)
-    yield from _look("routing", project.routing)
+    """Run all checks in order and yield their findings."""
+    yield from _run_check("configuration", project.configuration)
+    yield from _run_check("routing", project.routing)
     alias = database()
     before = connections[alias]
     connection = own_connection("doctor")
     try:
         connection.connect()
-        IMPATIENT.hold(milliseconds=str(int(LOOK_TAKES * 1000)))
+        IMPATIENT.hold(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
     except Exception as error:
-        yield Finding(Grade.FAIL, "database", f"alias {alias!r} cannot be reached: {_line(error)}", "Check DATABASES.")
+        yield Finding(
+            Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {_first_line(error)}", "Check DATABASES."
+        )
     else:
-        for subject, look in LOOKS.items():
-            yield from _look(subject, look)
+        for subject, check in CHECKS.items():
+            yield from _run_check(subject, check)
     finally:
         close(connection)
         connections[alias] = before
 
 
-def _look(subject: str, look: Look) -> Findings:
+def _run_check(subject: str, check: Check) -> Findings:
     try:
-        yield from look()
+        yield from check()
     except Exception as error:
         grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
-        yield Finding(grade, subject, f"could not be looked at: {_line(error)}")
+        yield Finding(grade, subject, f"the check could not run: {_first_line(error)}")
 
 
-def _line(error: Exception) -> str:
+def _first_line(error: Exception) -> str:
     lines = str(error).strip().splitlines()
     return lines[0] if lines else repr(error)

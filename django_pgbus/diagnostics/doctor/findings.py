@@ -1,4 +1,4 @@
-"""What a look of `pgbus_doctor` finds."""
+"""The results of the checks of `pgbus_doctor`, and their JSON format."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, Final
 
 
 class Grade(StrEnum):
-    """How bad it is."""
+    """The severity of a finding."""
 
     OK = "ok"
     WARN = "warn"
@@ -18,7 +18,12 @@ class Grade(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One line: what was looked at, what it is like, and what to do; `where` names the one thing that it is about."""
+    """
+    One result of a check.
+
+    `subject` names the check, `text` describes the result, and `remedy` explains how to fix a problem. `where` names
+    the affected object, such as a table or a queue.
+    """
 
     grade: Grade
     subject: str
@@ -28,19 +33,20 @@ class Finding:
 
 
 Findings = Iterator[Finding]
-Look = Callable[[], Findings]
+Check = Callable[[], Findings]
 
-FORMAT: Final = 1  # of `--json`: counted up when a key goes or changes its meaning, not when one is added
+# Version of the `--json` format. Increase it when a key is removed or changes its meaning, but not when a key is added.
+FORMAT: Final = 1
 ORDER: Final = (Grade.OK, Grade.WARN, Grade.FAIL)
 
 
 def worst(findings: Iterable[Finding]) -> Grade:
-    """Return the worst grade among them."""
+    """Return the most severe grade of the findings, or OK if there are none."""
     return max((finding.grade for finding in findings), key=ORDER.index, default=Grade.OK)
 
 
 def as_document(findings: list[Finding], **more: Any) -> dict[str, Any]:
-    """Return what `--json` prints: the worst grade, and every finding with the same five keys."""
+    """Return the document that `--json` prints: the most severe grade and the list of findings."""
     return {
         "format": FORMAT,
         **more,

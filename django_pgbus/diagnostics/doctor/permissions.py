@@ -7,7 +7,7 @@ from typing import Any, Final
 from django_pgbus.diagnostics.doctor import catalog_sql as sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
-# Open to everybody by default, but a hardened server may have revoked them.
+# Every role may execute these functions by default, but a hardened server may have revoked that privilege.
 FUNCTIONS: Final = (
     "pg_advisory_unlock",
     "pg_advisory_xact_lock",
@@ -31,10 +31,10 @@ FUNCTIONS: Final = (
 VIEWS: Final = ("pg_locks",)
 
 
-def look() -> Findings:
+def check() -> Findings:
     """Check the privileges on the schema, tables, sequences and functions."""
     me = sql.ROLE.row()
-    rows = sql.LACKING.rows()
+    rows = sql.MISSING_PRIVILEGES.rows()
     found = [one for row in rows for one in _relation(me.role, row)]
     if not any(row.name == "pgbus_messages" for row in rows):
         closed = [_lacks(me.role, "USAGE", row.name, "SCHEMA ") for row in sql.CLOSED_SCHEMAS.rows()]
@@ -42,26 +42,26 @@ def look() -> Findings:
             Finding(
                 Grade.FAIL,
                 "permissions",
-                f"the role {me.role} finds no table pgbus_messages in its search_path",
+                f"role {me.role} has no table pgbus_messages in its search_path",
                 "Run `manage.py migrate`, or add the schema of the tables to the search_path of the role.",
                 "search_path",
             )
         ]
     found += [
-        _lacks(me.role, "EXECUTE", row.name, "FUNCTION ") for row in sql.LACKING_FUNCTIONS.rows(names=[*FUNCTIONS])
+        _lacks(me.role, "EXECUTE", row.name, "FUNCTION ") for row in sql.FORBIDDEN_FUNCTIONS.rows(names=[*FUNCTIONS])
     ]
-    found += [_lacks(me.role, "SELECT", row.name) for row in sql.LACKING_VIEWS.rows(names=[*VIEWS])]
+    found += [_lacks(me.role, "SELECT", row.name) for row in sql.FORBIDDEN_VIEWS.rows(names=[*VIEWS])]
     yield from found
     if not found:
-        sees = "" if me.sees_all else "; of the sessions of other roles it sees no age (GRANT pg_read_all_stats)"
-        yield Finding(Grade.OK, "permissions", f"the role {me.role} may do what a worker does{sees}")
+        sees = "" if me.sees_all else "; it cannot see the age of other roles' transactions (GRANT pg_read_all_stats)"
+        yield Finding(Grade.OK, "permissions", f"role {me.role} has all privileges that a worker needs{sees}")
 
 
 def _lacks(role: str, privileges: str, name: str, kind: str = "") -> Finding:
     return Finding(
         Grade.FAIL,
         "permissions",
-        f"the role {role} may not {privileges} on {kind.lower()}{name}",
+        f"role {role} lacks {privileges} on {kind.lower()}{name}",
         f"GRANT {privileges} ON {kind}{name} TO {_quoted(role)};",
         name,
     )
@@ -82,7 +82,7 @@ def _relation(role: str, row: Any) -> Findings:
         yield Finding(
             Grade.WARN,
             "permissions",
-            f"the role {role} cannot manage {row.name}: partitions are neither made ahead nor dropped",
+            f"role {role} cannot manage {row.name}, so workers cannot create or drop its partitions",
             f"ALTER TABLE {row.name} OWNER TO {row.manager}, and its partitions too; "
             f"GRANT CREATE ON SCHEMA {row.schema} TO {row.manager};",
             row.name,

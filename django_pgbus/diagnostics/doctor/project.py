@@ -1,4 +1,4 @@
-"""The looks of `pgbus_doctor` at what a project declares; nothing here connects."""
+"""The checks of `pgbus_doctor` for the project's settings and database routers. They need no database connection."""
 
 from __future__ import annotations
 
@@ -15,50 +15,53 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.schedules import registry
 
-WORSE_HERE: Final = {"pgbus.W010"}  # missing migrations must not keep `migrate` from running, but a worker
+# Missing migrations are only a warning in the system checks, so that `migrate` can run. The doctor reports them as a
+# failure, because workers need the migrations.
+FAILING_WARNINGS: Final = {"pgbus.W010"}
 APP_LABEL: Final = "pgbus"
-NAMED: Final = 5  # models of a finding
+MAX_MODELS_LISTED: Final = 5  # per finding
 
 
 def configuration() -> Findings:
-    """Look at settings, aliases and tasks by the system checks."""
+    """Run Django's system checks for pgbus settings, database aliases and tasks."""
     registry.autodiscover(announce=False)  # The checks see only the schedules that have been imported.
-    yield from checked("configuration", checks.run_checks(), "the system checks have nothing to say")
+    yield from from_system_checks("configuration", checks.run_checks(), "the system checks found no issues")
 
 
-def checked(subject: str, messages: list[CheckMessage], fine: str) -> Findings:
-    """Yield what checks of ours have said, or that they have nothing to say."""
+def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str) -> Findings:
+    """Yield a finding for each pgbus system check message, or one OK finding with the text `ok_text` if there are none."""
     ours = [message for message in messages if (message.id or "").startswith("pgbus.") and not message.is_silenced()]
     for message in ours:
-        bad = message.is_serious() or message.id in WORSE_HERE
+        bad = message.is_serious() or message.id in FAILING_WARNINGS
         grade = Grade.FAIL if bad else Grade.WARN if message.level >= checks.WARNING else Grade.OK
         yield Finding(grade, subject, f"{message.msg} ({message.id})", str(message.hint or ""), str(message.id))
     if not ours:
-        yield Finding(Grade.OK, subject, fine)
+        yield Finding(Grade.OK, subject, ok_text)
 
 
 def routing() -> Findings:
-    """Look whether all our models are read and written on one alias, in tests too."""
-    found = [*_split(), *_second_test_database()]
+    """Check that all pgbus models are read and written on one database alias, also in tests."""
+    found = [*_misrouted_models(), *_second_test_database()]
     yield from found
     if not found:
         yield Finding(Grade.OK, "routing", f"all models are read and written on alias {database()!r}")
 
 
-def _split() -> Findings:
+def _misrouted_models() -> Findings:
     alias = database()
-    first = _route(apps.get_model(APP_LABEL, "Message"))  # of which the system checks have spoken
+    first = _route(apps.get_model(APP_LABEL, "Message"))  # The system checks already cover this model's routing.
     elsewhere: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
     for model in apps.get_app_config(APP_LABEL).get_models():
         if (route := _route(model)) not in {first, (alias, alias)}:
             elsewhere[route].append(model._meta.object_name or "")
     for (reads, writes), models in sorted(elsewhere.items()):
-        more = f" and {len(models) - NAMED} more" if len(models) > NAMED else ""
+        more = f" and {len(models) - MAX_MODELS_LISTED} more" if len(models) > MAX_MODELS_LISTED else ""
         yield Finding(
             Grade.FAIL,
             "routing",
-            f"{', '.join(models[:NAMED])}{more} are read on {reads!r} and written on {writes!r}, the others on {alias!r}",
-            "Add 'django_pgbus.routers.PgbusRouter' as the first of DATABASE_ROUTERS: one transaction needs them all.",
+            f"{', '.join(models[:MAX_MODELS_LISTED])}{more} are read on {reads!r} and written on {writes!r}, the others on {alias!r}",
+            "Put 'django_pgbus.routers.PgbusRouter' first in DATABASE_ROUTERS. All pgbus tables must be in one "
+            "database.",
             models[0],
         )
 
@@ -68,7 +71,9 @@ def _route(model: Any) -> tuple[str, str]:
 
 
 def _second_test_database() -> Findings:
-    """Find an alias for LISTEN of which Django would make a test database of its own: nothing would arrive there."""
+    """
+    Warn if Django would create a separate test database for LISTEN_DATABASE, which would receive no notifications.
+    """
     alias, listen = database(), get_settings().LISTEN_DATABASE
     if listen is None or listen == alias or listen not in project.DATABASES:
         return
@@ -78,7 +83,7 @@ def _second_test_database() -> Findings:
         yield Finding(
             Grade.WARN,
             "routing",
-            f"under tests Django makes a second database for alias {listen!r}: tests listen where nothing is sent",
+            f"in tests Django creates a second database for alias {listen!r}, which receives no notifications",
             f"Set DATABASES[{listen!r}]['TEST'] = {{'MIRROR': {alias!r}}}.",
             listen,
         )

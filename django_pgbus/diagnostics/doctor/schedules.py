@@ -14,16 +14,16 @@ MAX_LATENESS: Final = timedelta(seconds=60)
 MAX_FINDINGS: Final = 20  # of each kind
 
 
-def look() -> Findings:
+def check() -> Findings:
     """Check for schedules that are late, failing, without their task, not stored yet or removed from the code."""
     counts = stats.counts()
     problems = [*_broken_modules(), *_not_stored(), *_late(), *_failing(), *_missing_tasks()]
     yield from problems
     if counts["failing"].number > MAX_FINDINGS:
-        text = f"{counts['failing']} schedules are failing in all"
+        text = f"{counts['failing']} schedules are failing in total"
         yield Finding(Grade.FAIL, SUBJECT, text, "The Schedules page of the admin lists them.")
     if not problems:
-        yield Finding(Grade.OK, SUBJECT, f"{counts['active']} active, {counts['paused']} paused, none is late")
+        yield Finding(Grade.OK, SUBJECT, f"{counts['active']} active, {counts['paused']} paused, none late")
     if removed := stats.newest(state="removed", limit=1):
         name = removed[0].definition.name
         yield Finding(

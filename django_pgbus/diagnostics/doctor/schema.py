@@ -1,4 +1,4 @@
-"""The looks of `pgbus_doctor` at what migrations have made: compared with the models of this code, name by name."""
+"""The checks of `pgbus_doctor` that compare the database schema with the pgbus models and migrations."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from django.db.migrations.loader import MigrationLoader
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.doctor import catalog_sql as sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
-from django_pgbus.diagnostics.doctor.project import APP_LABEL, checked
+from django_pgbus.diagnostics.doctor.project import APP_LABEL, from_system_checks
 
-# What migrations make by SQL of their own, of which no model knows; a test reads the migrations.
+# Constraints and functions that migrations create with raw SQL, so no model declares them. A test compares these lists
+# with the migrations.
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}
 FUNCTIONS: Final = (
     "pgbus_take_transaction_id",
@@ -29,9 +30,9 @@ FUNCTIONS: Final = (
 
 
 def migrations() -> Findings:
-    """Look whether the server is new enough, and whether code and database are of one version."""
+    """Check that PostgreSQL is new enough and that the applied migrations match the installed version of pgbus."""
     found = checks.run_checks(tags=[checks.Tags.database], databases=[database()])
-    yield from checked("schema", found, "version and migrations are as they should be")
+    yield from from_system_checks("schema", found, "the PostgreSQL version is supported and all migrations are applied")
     known = {name for app, name in MigrationLoader(None, ignore_no_migrations=True).disk_migrations if app == APP_LABEL}
     ahead = sorted(row.name for row in sql.APPLIED.rows() if row.name not in known)
     if ahead:
@@ -39,14 +40,14 @@ def migrations() -> Findings:
             Grade.WARN,
             "schema",
             f"the database has migrations that this code does not know: {', '.join(ahead)}",
-            "Deploy the version of pgbus that brought them, here too.",
+            "Upgrade this installation to the version of pgbus that added these migrations.",
             ahead[0],
         )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
-    """An index as a model declares it; without a name where Django makes one up."""
+class ExpectedIndex:
+    """An index that a model declares. `name` is empty if the name is generated automatically."""
 
     table: str
     name: str
@@ -56,11 +57,11 @@ class Wanted:
     create: str
 
     def matches(self, row: Any) -> bool:
-        """Return whether an index of the database does what this one is for."""
+        """Return whether the database index described by `row` can serve as this index."""
         columns = tuple(row.columns)
         if self.is_unique:
             return row.is_unique and columns == self.columns and row.is_partial == self.is_partial
-        # Django makes up the name: any index that begins with the column finds its rows.
+        # If Django generated the name, accept any index that starts with the same column: it serves the same lookups.
         return (
             columns[: len(self.columns)] == self.columns
             if not self.name
@@ -69,7 +70,7 @@ class Wanted:
 
 
 def tables() -> Findings:
-    """Look whether every table, column, index, constraint and function is there, and may be used."""
+    """Check that every table, column, index, constraint and function exists and is valid."""
     ours = list(apps.get_app_config(APP_LABEL).get_models())
     names = [model._meta.db_table for model in ours]
     columns: defaultdict[str, dict[str, bool]] = defaultdict(dict)
@@ -77,70 +78,72 @@ def tables() -> Findings:
         columns[row.table_name][row.name] = row.has_default
     indexes = sql.INDEXES.rows()
     constraints = sql.CONSTRAINTS.rows(tables=names)
-    there = [model for model in ours if model._meta.db_table in columns]
+    existing = [model for model in ours if model._meta.db_table in columns]
     found = [
         *(_missing("table", name, f"Run `manage.py migrate {APP_LABEL}`.") for name in names if name not in columns),
-        *(one for model in there for one in _columns(model, columns[model._meta.db_table])),
-        *(one for model in there for one in _indexes(model, indexes)),
-        *(one for model in there for one in _constraints(model, constraints)),
+        *(one for model in existing for one in _columns(model, columns[model._meta.db_table])),
+        *(one for model in existing for one in _indexes(model, indexes)),
+        *(one for model in existing for one in _constraints(model, constraints)),
         *_functions(),
-        *_unusable(there, indexes, constraints),
+        *_unusable(existing, indexes, constraints),
     ]
     yield from found
     if not found:
-        yield Finding(Grade.OK, "tables", f"{len(names)} tables and {len(indexes)} indexes are there, and can be used")
+        yield Finding(Grade.OK, "tables", f"{len(names)} tables and {len(indexes)} indexes exist and are valid")
 
 
 def _missing(kind: str, name: str, remedy: str, table: str = "") -> Finding:
     return Finding(Grade.FAIL, "tables", f"the {kind} {name}{f' of {table}' if table else ''} is missing", remedy, name)
 
 
-def _columns(model: Any, there: dict[str, bool]) -> Iterator[Finding]:
+def _columns(model: Any, existing: dict[str, bool]) -> Iterator[Finding]:
     table = model._meta.db_table
-    again = f"Migrations are recorded that did not run (--fake?): see `manage.py sqlmigrate {APP_LABEL} ...`."
+    remedy = (
+        f"A migration is recorded as applied but did not run (--fake?). See `manage.py sqlmigrate {APP_LABEL} ...`."
+    )
     for field in model._meta.local_concrete_fields:
-        if field.column is None:  # a composite primary key is none of its own
+        if field.column is None:  # A composite primary key has no column.
             continue
-        if field.column not in there:
-            yield _missing("column", field.column, again, table)
-        elif not there[field.column] and (field.has_db_default() or isinstance(field, models.AutoField)):
-            yield _missing("default of the column", field.column, again, table)
+        if field.column not in existing:
+            yield _missing("column", field.column, remedy, table)
+        elif not existing[field.column] and (field.has_db_default() or isinstance(field, models.AutoField)):
+            yield _missing("default of the column", field.column, remedy, table)
 
 
-def _indexes(model: Any, there: list[Any]) -> Iterator[Finding]:
+def _indexes(model: Any, existing: list[Any]) -> Iterator[Finding]:
     table = model._meta.db_table
-    ours = [row for row in there if row.table_name == table]
-    for wanted in _wanted(model):
-        if wanted.name:
-            same = [row for row in ours if row.name == wanted.name]
-            if same and not wanted.matches(same[0]):
+    ours = [row for row in existing if row.table_name == table]
+    for expected in _expected_indexes(model):
+        if expected.name:
+            same = [row for row in ours if row.name == expected.name]
+            if same and not expected.matches(same[0]):
                 yield Finding(
                     Grade.FAIL,
                     "tables",
-                    f"the index {wanted.name} of {table} is another one: ({', '.join(same[0].columns)}) instead of "
-                    f"({', '.join(wanted.columns)})",
-                    f"DROP INDEX CONCURRENTLY {wanted.name}; {wanted.create}",
-                    wanted.name,
+                    f"the index {expected.name} of {table} differs from the model: it is on "
+                    f"({', '.join(same[0].columns)}), expected ({', '.join(expected.columns)})",
+                    f"DROP INDEX CONCURRENTLY {expected.name}; {expected.create}",
+                    expected.name,
                 )
         else:
-            same = [row for row in ours if wanted.matches(row)]
+            same = [row for row in ours if expected.matches(row)]
         if not same:
-            yield _missing("index", wanted.name or f"on ({', '.join(wanted.columns)})", wanted.create, table)
+            yield _missing("index", expected.name or f"on ({', '.join(expected.columns)})", expected.create, table)
 
 
-def _wanted(model: Any) -> Iterator[Wanted]:
+def _expected_indexes(model: Any) -> Iterator[ExpectedIndex]:
     meta, table = model._meta, model._meta.db_table
     editor: Any = connections[database()].SchemaEditorClass(connections[database()], collect_sql=True)
     key = tuple(field.column for field in getattr(meta, "pk_fields", [meta.pk]))
-    yield _one(table, key, f"ALTER TABLE {table} ADD PRIMARY KEY ({', '.join(key)});")
+    yield _unnamed_index(table, key, f"ALTER TABLE {table} ADD PRIMARY KEY ({', '.join(key)});")
     for field in meta.local_concrete_fields:
         if field.unique and not field.primary_key and field.column is not None:
-            yield _one(table, (field.column,), f"ALTER TABLE {table} ADD UNIQUE ({field.column});")
+            yield _unnamed_index(table, (field.column,), f"ALTER TABLE {table} ADD UNIQUE ({field.column});")
         elif field.db_index and not field.unique:
             create = f"CREATE INDEX CONCURRENTLY ON {table} ({field.column});"
-            yield _one(table, (field.column,), create, is_unique=False)
+            yield _unnamed_index(table, (field.column,), create, is_unique=False)
     for index in meta.indexes:
-        yield Wanted(
+        yield ExpectedIndex(
             table=table,
             name=index.name,
             columns=_columns_of(model, index),
@@ -150,7 +153,7 @@ def _wanted(model: Any) -> Iterator[Wanted]:
         )
     for constraint in meta.constraints:
         if isinstance(constraint, models.UniqueConstraint):
-            yield Wanted(
+            yield ExpectedIndex(
                 table=table,
                 name=constraint.name,
                 columns=_columns_of(model, constraint),
@@ -160,22 +163,22 @@ def _wanted(model: Any) -> Iterator[Wanted]:
             )
 
 
-def _one(table: str, columns: tuple[str, ...], create: str, *, is_unique: bool = True) -> Wanted:
-    return Wanted(table=table, name="", columns=columns, is_unique=is_unique, is_partial=False, create=create)
+def _unnamed_index(table: str, columns: tuple[str, ...], create: str, *, is_unique: bool = True) -> ExpectedIndex:
+    return ExpectedIndex(table=table, name="", columns=columns, is_unique=is_unique, is_partial=False, create=create)
 
 
 def _columns_of(model: Any, index: Any) -> tuple[str, ...]:
-    """Return the columns of an index; an expression other than a column has no name."""
+    """Return the column names of an index, with an empty string for each expression that is not a plain column."""
     names = list(index.fields)
     for expression in index.expressions:
-        plain = getattr(expression, "expression", expression)  # of an OrderBy
-        names.append(getattr(plain, "name", ""))  # of an F
+        plain = getattr(expression, "expression", expression)  # Unwrap an OrderBy.
+        names.append(getattr(plain, "name", ""))  # Only an F() has a name.
     return tuple(model._meta.get_field(name).column if name else "" for name in names)
 
 
-def _constraints(model: Any, there: list[Any]) -> Iterator[Finding]:
+def _constraints(model: Any, existing: list[Any]) -> Iterator[Finding]:
     table = model._meta.db_table
-    ours = [row for row in there if row.table_name == table]
+    ours = [row for row in existing if row.table_name == table]
     editor: Any = connections[database()].SchemaEditorClass(connections[database()], collect_sql=True)
     named = {row.name for row in ours}
     for constraint in model._meta.constraints:
@@ -183,7 +186,7 @@ def _constraints(model: Any, there: list[Any]) -> Iterator[Finding]:
             yield _missing("constraint", constraint.name, f"{constraint.create_sql(model, editor)};", table)
     for name in CHECKS.get(table, ()):
         if name not in named:
-            yield _missing("constraint", name, "Migrations say how it is made; it must be put back by hand.", table)
+            yield _missing("constraint", name, "Recreate it manually with the SQL from the pgbus migrations.", table)
     referring = {tuple(row.columns) for row in ours if row.kind == "f"}
     for field in model._meta.local_concrete_fields:
         if field.remote_field and field.db_constraint and (field.column,) not in referring:
@@ -197,7 +200,7 @@ def _constraints(model: Any, there: list[Any]) -> Iterator[Finding]:
 
 def _functions() -> Iterator[Finding]:
     for name in FUNCTIONS:
-        if not sql.FUNCTION_IS_THERE.row(name=name).is_there:
+        if not sql.FUNCTION_EXISTS.row(name=name).is_there:
             yield _missing(
                 "function",
                 name,
@@ -212,10 +215,11 @@ def _unusable(ours: list[Any], indexes: list[Any], constraints: list[Any]) -> It
             yield Finding(
                 Grade.FAIL if row.name in known or row.is_unique else Grade.WARN,
                 "tables",
-                f"the index {row.name} of {row.table_name} is invalid: every write pays for it, and nobody may read it",
+                f"the index {row.name} of {row.table_name} is invalid: it slows down writes, but queries cannot use it",
                 f"REINDEX INDEX CONCURRENTLY {row.name};"
                 if row.name in known
-                else f"DROP INDEX CONCURRENTLY {row.name}, left by a REINDEX or CREATE that failed; or REINDEX it.",
+                else f"DROP INDEX CONCURRENTLY {row.name}; if a failed REINDEX or CREATE INDEX left it behind. "
+                "Otherwise REINDEX it.",
                 row.name,
             )
     for row in constraints:
@@ -223,7 +227,7 @@ def _unusable(ours: list[Any], indexes: list[Any], constraints: list[Any]) -> It
             yield Finding(
                 Grade.WARN,
                 "tables",
-                f"the constraint {row.name} of {row.table_name} was never validated: rows of before may break it",
+                f"the constraint {row.name} of {row.table_name} was never validated: older rows may violate it",
                 f"ALTER TABLE {row.table_name} VALIDATE CONSTRAINT {row.name};",
                 row.name,
             )

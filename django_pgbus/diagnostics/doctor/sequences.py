@@ -1,8 +1,9 @@
 """
-The look of `pgbus_doctor` at sequences: what they hand out is new, and in the order of the asking.
+The check of `pgbus_doctor` that sequences return unused numbers in increasing order.
 
-The floor rests on the order of the positions of the line (docs/architecture/floor.md), a group on that of its log. What was
-copied without its sequences, by logical replication or a dump of the data alone, hands out numbers that are taken.
+Workers rely on increasing positions when they claim jobs (docs/architecture/floor.md) and stream entries. If the data
+was copied without its sequences, by logical replication or a data-only dump, the sequences return numbers that are in
+use.
 """
 
 from __future__ import annotations
@@ -18,13 +19,14 @@ IDS: Final = "pgbus_task_id"
 POSITIONS: Final = "pgbus_position"
 
 
-def look() -> Findings:
-    """Look at the sequences of the line, of the tables that count their rows, and of the logs (but for their cache)."""
-    # Before the sequences themselves: what is handed out meanwhile is higher.
+def check() -> Findings:
+    """Check that no sequence is behind its table, and that the job id and position sequences count up in order."""
+    # Read the tables before the sequences. In the opposite order, a concurrent insert would make a sequence appear
+    # behind.
     highest = {row.sequence: row.highest for row in sequences.usage()}
     rows = {row.name: row for row in sql.SEQUENCES.rows(names=list(highest))}
     found = [
-        *(_gone(name) for name in (IDS, POSITIONS) if name not in rows),
+        *(_missing(name) for name in (IDS, POSITIONS) if name not in rows),
         *(one for name in (IDS, POSITIONS) if name in rows for one in _out_of_order(rows[name])),
         *(one for name, row in rows.items() for one in _behind(row, highest[name])),
     ]
@@ -32,32 +34,34 @@ def look() -> Findings:
     if not found:
         hidden = sum(row.last is None for row in rows.values())
         unknown = f"; this role may not read {hidden} more (GRANT USAGE)" if hidden else ""
-        yield Finding(Grade.OK, "sequences", f"{len(rows) - hidden} hand out what is new, in order{unknown}")
+        yield Finding(
+            Grade.OK, "sequences", f"{len(rows) - hidden} sequences are up to date and correctly configured{unknown}"
+        )
 
 
-def _gone(name: str) -> Finding:
+def _missing(name: str) -> Finding:
     return Finding(
         Grade.FAIL,
         "sequences",
-        f"{name} is missing: nothing can be enqueued",
-        f"CREATE SEQUENCE {name} CACHE 1; then the look says what to set it to.",
+        f"{name} is missing: no job can be enqueued",
+        f"CREATE SEQUENCE {name} CACHE 1; then run pgbus_doctor again to get the value to set it to.",
         name,
     )
 
 
 def _out_of_order(row: Any) -> Iterator[Finding]:
-    worse = Grade.FAIL if row.name == POSITIONS else Grade.WARN
+    grade = Grade.FAIL if row.name == POSITIONS else Grade.WARN
     if row.cache != 1:
         yield Finding(
-            worse,
+            grade,
             "sequences",
-            f"{row.name} has CACHE {row.cache}: sessions keep low numbers and use them late, behind what was looked at",
-            f"ALTER SEQUENCE {row.name} CACHE 1; then restart what enqueues.",
+            f"{row.name} has CACHE {row.cache}: sessions reserve numbers and use them out of order",
+            f"ALTER SEQUENCE {row.name} CACHE 1; then restart the processes that enqueue jobs.",
             row.name,
         )
     if row.increment < 1:
         yield Finding(
-            worse,
+            grade,
             "sequences",
             f"{row.name} has INCREMENT {row.increment}: it counts down",
             f"ALTER SEQUENCE {row.name} INCREMENT 1;",
@@ -65,9 +69,9 @@ def _out_of_order(row: Any) -> Iterator[Finding]:
         )
     if row.cycles:
         yield Finding(
-            worse,
+            grade,
             "sequences",
-            f"{row.name} has CYCLE: at its end it begins anew",
+            f"{row.name} has CYCLE: it restarts after its maximum value",
             f"ALTER SEQUENCE {row.name} NO CYCLE;",
             row.name,
         )
@@ -78,8 +82,8 @@ def _behind(row: Any, highest: int) -> Iterator[Finding]:
         yield Finding(
             Grade.FAIL,
             "sequences",
-            f"{row.name} is at {row.last}, and {highest} is taken: what it hands out next was handed out before",
-            f"SELECT setval('{row.name}', {highest}); with the workers stopped. `manage.py migrate` advances it without "
-            "stopping them, and so does a running worker within five minutes.",
+            f"{row.name} is at {row.last}, but {highest} is already in use: it will return duplicate numbers",
+            "Run `manage.py migrate`, or wait up to five minutes for a running worker to advance it. Or stop "
+            f"the workers and run: SELECT setval('{row.name}', {highest});",
             row.name,
         )

@@ -1,4 +1,4 @@
-"""The look of `pgbus_doctor` at settings of the server: does a commit hold, and do our statements come to their end."""
+"""The check of `pgbus_doctor` for PostgreSQL settings that can lose committed jobs or cancel pgbus statements."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """A setting of the server as it should not be, by its value in a new session of ours (times in milliseconds)."""
+    """A rule for one PostgreSQL setting. `wrong` tests the setting's value in a new session (times are in ms)."""
 
     name: str
     wrong: Callable[[str], bool]
@@ -26,12 +26,12 @@ def _is(value: str) -> Callable[[str], bool]:
 
 
 def _below(limit: float) -> Callable[[str], bool]:
-    """Match a time that is set (0 is none) and shorter than `limit` seconds."""
+    """Return a test for a timeout that is enabled (not 0) and shorter than `limit` seconds."""
     return lambda found: 0 < float(found) < limit * 1000
 
 
-ON_THE_SERVER: Final = "Set it on in postgresql.conf."
-FOR_THE_ROLE: Final = "ALTER ROLE ... SET {name}, or the entry in OPTIONS of the alias."
+SERVER_REMEDY: Final = "Turn it on in postgresql.conf."
+ROLE_REMEDY: Final = "Change it with ALTER ROLE ... SET {name}, or in the OPTIONS of the database alias."
 
 RULES: Final = (
     Rule(
@@ -39,91 +39,97 @@ RULES: Final = (
         wrong=_is("off"),
         grade=Grade.FAIL,
         text="is off: a crash of the host can destroy the database, and every job in it",
-        remedy=ON_THE_SERVER,
+        remedy=SERVER_REMEDY,
     ),
     Rule(
         name="full_page_writes",
         wrong=_is("off"),
         grade=Grade.WARN,
-        text="is off: a crash of the host can leave half of a page, and with it jobs nobody can read",
-        remedy=ON_THE_SERVER,
+        text="is off: a crash of the host can leave partly written pages, which makes jobs unreadable",
+        remedy=SERVER_REMEDY,
     ),
     Rule(
         name="synchronous_commit",
         wrong=_is("off"),
         grade=Grade.WARN,
-        text="is off: a crash of the server takes back the last commits. Jobs just enqueued are gone, runs just finished "
-        "take place again",
-        remedy=f"{FOR_THE_ROLE} A transaction that can bear the loss turns it off for itself: SET LOCAL.",
+        text=(
+            "is off: a server crash loses the latest commits, so new jobs can be lost and finished jobs can run again"
+        ),
+        remedy=f"{ROLE_REMEDY} Use SET LOCAL to turn it off only in transactions that can tolerate the loss.",
     ),
     Rule(
         name="track_counts",
         wrong=_is("off"),
         grade=Grade.FAIL,
-        text="is off: autovacuum never learns that there is something to do",
-        remedy=ON_THE_SERVER,
+        text="is off: autovacuum cannot detect which tables need vacuuming",
+        remedy=SERVER_REMEDY,
     ),
     Rule(
         name="track_activities",
         wrong=_is("off"),
         grade=Grade.WARN,
-        text="is off: nobody can see which transaction holds back vacuum, or a group of a stream",
-        remedy=ON_THE_SERVER,
+        text="is off: you cannot see which transaction blocks vacuum or a consumer group",
+        remedy=SERVER_REMEDY,
     ),
     Rule(
         name="default_transaction_read_only",
         wrong=_is("on"),
         grade=Grade.FAIL,
-        text="is on: enqueueing and claiming are refused",
-        remedy=FOR_THE_ROLE,
+        text="is on: jobs cannot be enqueued or claimed",
+        remedy=ROLE_REMEDY,
     ),
     Rule(
         name="server_encoding",
         wrong=lambda found: found != "UTF8",
         grade=Grade.WARN,
-        text="is {value}: arguments, topics and errors with a character it lacks are refused",
-        remedy="Move to a database that was made with ENCODING 'UTF8'.",
+        text="is {value}: arguments, topics and error messages with characters outside this encoding are rejected",
+        remedy="Move to a database that was created with ENCODING 'UTF8'.",
     ),
     Rule(
         name="statement_timeout",
         wrong=_below(5),
         grade=Grade.WARN,
-        text="is {value} ms: enqueueing many at once, sweeps and pages of the admin may take longer, and are cancelled",
-        remedy=FOR_THE_ROLE,
+        text="is {value} ms: bulk enqueues, maintenance queries and admin pages may take longer and be cancelled",
+        remedy=ROLE_REMEDY,
     ),
     Rule(
         name="lock_timeout",
         wrong=_below(1),
         grade=Grade.WARN,
-        text="is {value} ms: who waits for a uniqueness key or a slot gives up, and the caller's transaction fails",
-        remedy=FOR_THE_ROLE,
+        text=(
+            "is {value} ms: waiting for a uniqueness key or a concurrency slot can time out and fail the caller's "
+            "transaction"
+        ),
+        remedy=ROLE_REMEDY,
     ),
     Rule(
         name="idle_in_transaction_session_timeout",
         wrong=_below(10),
         grade=Grade.WARN,
-        text="is {value} ms: a transactional task that does something else for as long loses its connection",
-        remedy=FOR_THE_ROLE,
+        text="is {value} ms: a transactional task that runs no query for that long loses its connection",
+        remedy=ROLE_REMEDY,
     ),
     Rule(
         name="transaction_timeout",
         wrong=_below(60),
         grade=Grade.WARN,
-        text="is {value} ms: it ends transactional tasks, and sweeps, that take longer",
-        remedy=FOR_THE_ROLE,
+        text="is {value} ms: transactional tasks and maintenance transactions that take longer are terminated",
+        remedy=ROLE_REMEDY,
     ),
     Rule(
         name="jit_above_cost",
         wrong=lambda found: 0 <= float(found) < 10_000,
         grade=Grade.WARN,
-        text="is {value}: statements of a millisecond are compiled for many of them first",
-        remedy="Leave it at 100000, or set jit = off. The workers' own connections do that for themselves.",
+        text="is {value}: PostgreSQL compiles even fast statements, which takes longer than running them",
+        remedy=(
+            "Restore the default of 100000, or set jit = off. Workers already turn JIT off for their own connections."
+        ),
     ),
 )
 
 
-def look() -> Findings:
-    """Look at the settings that decide whether a commit holds, and whether our statements come to their end."""
+def check() -> Findings:
+    """Check the PostgreSQL settings against `RULES`."""
     values = {row.name: row.value for row in sql.SETTINGS.rows(names=[*(rule.name for rule in RULES), "jit"])}
     if values.get("jit") == "off":
         values.pop("jit_above_cost", None)
@@ -141,9 +147,9 @@ def look() -> Findings:
         yield Finding(
             Grade.OK,
             "settings",
-            "a commit is a commit, and nothing cuts our statements short"
+            "commits are durable and no timeout is too short"
             + (
-                "; nothing ends a session that forgets its transaction (idle_in_transaction_session_timeout)"
+                "; idle transactions are never terminated (idle_in_transaction_session_timeout is 0)"
                 if unlimited
                 else ""
             ),

@@ -1,9 +1,9 @@
-"""What `pgbus_doctor` asks of the work and of dead rows; all of it reads, and none of it locks."""
+"""Read-only SQL with which `pgbus_doctor` inspects jobs, workers, dead rows and open transactions."""
 
 from django_pgbus.postgres import Statement
 
-# Loose index scans: as many steps as queues, however long they are. What is due among the delayed waits for a worker of
-# its queue too.
+# Count the jobs that need a worker in each queue, including delayed jobs that are due. The queue names come from loose
+# index scans, which take one step per queue however many jobs it has.
 BACKLOGS = Statement(
     sql="""
     WITH RECURSIVE in_line AS (
@@ -125,7 +125,7 @@ TASKS = Statement(
     """
 )
 
-# Partitions of logs too. The statistics may be some seconds old.
+# Includes the partitions of streams. PostgreSQL's statistics may be a few seconds old.
 TABLES = Statement(
     sql="""
     SELECT class.relname::text AS name,
@@ -209,7 +209,7 @@ TRANSACTIONS = Statement(
     """
 )
 
-# Of a group: what a worker may be handling at this moment.
+# The ranges of stream entries that workers of one consumer group hold with an unexpired lease.
 HELD_RANGES = Statement(
     sql="""
     SELECT lease.worker, lease.low, lease.high

@@ -1,4 +1,4 @@
-"""The look of `pgbus_doctor` at streams, and the one thing it puts right: a cursor that belongs to another log."""
+"""The check of `pgbus_doctor` for streams, and the cursor repair behind `--repair-cursor`."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, Hel
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.discovery import autodiscover
 
-MOST: Final = 200  # streams
-LATE: Final = 300.0  # seconds that an entry may wait
-OLD: Final = 60.0  # seconds that a transaction may hold a position
+MAX_STREAMS: Final = 200
+MAX_LAG_SECONDS: Final = 300.0  # Warn if a group's oldest unhandled entry is older than this.
+MAX_WRITER_AGE_SECONDS: Final = 60.0  # Warn if a group waits for a transaction that is older than this.
 
 
-def look() -> Iterator[Finding]:
-    """Look at what keeps groups from getting on, and logs from staying short."""
-    autodiscover(announce=False)  # what cannot be imported stands in the system checks
-    known = stats.overview(MOST)
+def check() -> Iterator[Finding]:
+    """Check for problems that stop consumer groups or keep old stream entries from being deleted."""
+    autodiscover(announce=False)  # The system checks report modules that cannot be imported.
+    known = stats.overview(MAX_STREAMS)
     found = [
         *_logs(known),
         *_partitions(),
@@ -38,18 +38,18 @@ def look() -> Iterator[Finding]:
         count = sum(len(stream.groups) for stream in known)
         worst = max((group for stream in known for group in stream.groups), key=lambda group: group.lag, default=None)
         behind = f", at most {worst.lag:,} positions behind" if worst is not None else ""
-        yield Finding(Grade.OK, "streams", f"{len(known)} streams, {count} groups{behind}")
+        yield Finding(Grade.OK, "streams", f"{len(known)} stream(s), {count} group(s){behind}")
 
 
 def _logs(known: list[StreamState]) -> Iterator[Finding]:
-    there = {stream.name for stream in known}
-    if len(known) < MOST:
-        for name in sorted(set(streams) - there):
+    existing = {stream.name for stream in known}
+    if len(known) < MAX_STREAMS:
+        for name in sorted(set(streams) - existing):
             yield Finding(
                 Grade.FAIL,
                 "streams",
-                f"{name} is declared, and not in the database: appending to it fails",
-                "Run migrate, or call its ensure().",
+                f"{name} is declared in code but does not exist in the database: appending to it fails",
+                "Run `manage.py migrate`, or call the stream's ensure() method.",
                 name,
             )
     for name, faults in logs.faults().items():
@@ -58,7 +58,7 @@ def _logs(known: list[StreamState]) -> Iterator[Finding]:
                 Grade.FAIL,
                 "streams",
                 text.removesuffix("."),
-                "Put it back. Until then the groups of this stream claim nothing.",
+                "Restore it. Until then, the consumer groups of this stream handle no entries.",
                 name,
             )
 
@@ -72,8 +72,9 @@ def _partitions() -> Iterator[Finding]:
                 Grade.WARN,
                 "streams",
                 f"pgbus_stream_{row.id} lacks {len(missing)} of its next partitions, the first from "
-                f"{missing[0] * row.partition_size:,}: an append that comes to it makes it",
-                "A running worker makes them ahead, every ten seconds. Is one running, and does somebody hold the table?",
+                f"{missing[0] * row.partition_size:,}: an append will have to create it",
+                "Workers create upcoming partitions every ten seconds. Check that a worker is running and that "
+                "no transaction has locked the table.",
                 f"pgbus_stream_{row.id}",
             )
 
@@ -84,7 +85,7 @@ def _refused(known: list[StreamState]) -> Iterator[Finding]:
     for row in groups.probe(list(names), system):
         if reason := groups.why_refused(names[row.id], row):
             problem, _, remedy = reason.partition(". ")
-            yield Finding(Grade.FAIL, "streams", f"{names[row.id]} refuses to work: {problem}", remedy, names[row.id])
+            yield Finding(Grade.FAIL, "streams", f"{names[row.id]} is halted: {problem}", remedy, names[row.id])
 
 
 def _groups(known: list[StreamState]) -> Iterator[Finding]:
@@ -94,7 +95,7 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
             yield Finding(
                 Grade.OK,
                 "streams",
-                f"{stream.name} has more than {len(stream.groups)} groups; the others are not looked at",
+                f"{stream.name} has more than {len(stream.groups)} groups; the others were not checked",
             )
         for group in stream.groups:
             name = f"{stream.name}/{group.name}"
@@ -102,9 +103,10 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                 yield Finding(
                     Grade.WARN,
                     "streams",
-                    f"{name} is there, and this code does not declare it",
-                    "Another deployable may. If none does, delete the group, since retention keeps what it has not handled: "
-                    f"ConsumerGroup.objects.get(stream__name={stream.name!r}, name={group.name!r}).delete()",
+                    f"{name} exists in the database, but this code does not declare it",
+                    "If no other service declares the group, delete it, because entries it has not handled are "
+                    f"never removed: ConsumerGroup.objects.get(stream__name={stream.name!r}, "
+                    f"name={group.name!r}).delete()",
                     name,
                 )
             elif group.paused:
@@ -112,14 +114,14 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                     Grade.WARN,
                     "streams",
                     f"{name} is paused, {group.lag:,} positions behind",
-                    "Resume it on the page Streams of the admin.",
+                    "Resume it on the Streams page of the admin.",
                     name,
                 )
             elif group.lag and group.refusal is None and name not in followed:
                 yield Finding(
                     Grade.FAIL,
                     "streams",
-                    f"{name} is {group.lag:,} positions behind, and no living worker follows it",
+                    f"{name} is {group.lag:,} positions behind, and no running worker consumes it",
                     f"Start one: manage.py runworker --streams {name}",
                     name,
                 )
@@ -128,9 +130,9 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
 
 
 def _never_followed(known: list[StreamState]) -> Iterator[Finding]:
-    """Find the groups of this code that have no row: a worker writes it when it first follows them."""
-    there = {stream.name for stream in known}
-    pairs = sorted(pair for pair in consumers if pair[0] in there)
+    """Report declared consumer groups that have no database row. The first worker to run a group creates its row."""
+    existing = {stream.name for stream in known}
+    pairs = sorted(pair for pair in consumers if pair[0] in existing)
     if not pairs:
         return
     stored, followed = groups.stored(pairs), _followed()
@@ -140,22 +142,27 @@ def _never_followed(known: list[StreamState]) -> Iterator[Finding]:
             yield Finding(
                 Grade.WARN,
                 "streams",
-                f"{name} is declared, and no worker has ever followed it",
+                f"{name} is declared, but no worker has ever run it",
                 f"Start one: manage.py runworker --streams {name}",
                 name,
             )
 
 
 def _never_declared() -> Iterator[Finding]:
-    """Find streams that are read and that nobody declares: `migrate` and workers make those too, so a typo is empty."""
+    """
+    Report streams that have a consumer but no `Stream(...)` declaration.
+
+    `migrate` and workers create such streams too, so a misspelled name would silently read from an empty stream.
+    """
     for name, declared in sorted(streams.items()):
         readers = ", ".join(consumer.name for _, consumer in sorted(consumers.items()) if consumer.stream == name)
         if readers and not declared.by_hand:
             yield Finding(
                 Grade.WARN,
                 "streams",
-                f'{name} is read by {readers}, and no Stream("{name}") is in this code',
-                "Put the name right, or declare it in a module streams or handlers. Another deployable may declare it.",
+                f'{name} is read by {readers}, but this code has no Stream("{name}")',
+                "Correct the name, or declare the stream in an app's streams or handlers module. Ignore this "
+                "if another service declares it.",
                 name,
             )
 
@@ -171,43 +178,45 @@ def _followed_by(worker: Any) -> list[str]:
 def _late(name: str, group: GroupState) -> Iterator[Finding]:
     hold = next(iter(group.holds), None)
     writer = hold.writer if isinstance(hold, HeldByHole) and not hold.proven else None
-    if isinstance(hold, HeldByHole) and writer is not None and (writer.seconds or 0.0) > OLD:
+    if isinstance(hold, HeldByHole) and writer is not None and (writer.seconds or 0.0) > MAX_WRITER_AGE_SECONDS:
         yield Finding(
             Grade.WARN,
             "streams",
-            f"{name} waits for position {hold.position:,}: the oldest transaction that may have it is {_named(writer)}, "
+            f"{name} waits for position {hold.position:,}: the oldest transaction that may have it is {_describe_writer(writer)}, "
             f"{writer.seconds:.0f} s old",
-            "COMMIT PREPARED or ROLLBACK PREPARED it." if writer.gid else "End it. What appends should append late.",
+            "End it. Append at the end of a transaction, so that it commits soon afterwards."
+            if writer.gid
+            else "End it. What appends should append late.",
             name,
         )
-    elif (group.lag_seconds or 0.0) > LATE:
+    elif (group.lag_seconds or 0.0) > MAX_LAG_SECONDS:
         yield Finding(
             Grade.WARN,
             "streams",
-            f"{name} is {group.lag:,} positions behind, the oldest entry waits for {group.lag_seconds:.0f} s"
+            f"{name} is {group.lag:,} positions behind, the oldest entry has waited {group.lag_seconds:.0f} s"
             + (f": {_held_by(hold)}" if hold is not None else ""),
-            "Give it more processes, or see what its handler does.",
+            "Add worker processes for the group, or check why its handler is slow.",
             name,
         )
 
 
-def _named(writer: Writer) -> str:
+def _describe_writer(writer: Writer) -> str:
     if writer.gid:
         return f"the prepared transaction {writer.gid!r} of the database {writer.database!r}"
-    said = [word for word in (writer.application, writer.person, writer.state) if word]
-    return f"that of process {writer.pid} of the database {writer.database!r} ({', '.join(said)})"
+    details = [word for word in (writer.application, writer.person, writer.state) if word]
+    return f"that of process {writer.pid} of the database {writer.database!r} ({', '.join(details)})"
 
 
 def _held_by(hold: Hold) -> str:
     match hold:
         case HeldByLease(low=low, high=high, lapsed=True):
-            return f"{low + 1:,} to {high:,} were claimed by a worker that has fallen silent"
+            return f"entries {low + 1:,} to {high:,} were claimed by a worker that is now unresponsive"
         case HeldByLease(low=low, high=high, worker=worker):
-            return f"{low + 1:,} to {high:,} are being handled by worker {worker}"
+            return f"entries {low + 1:,} to {high:,} are being handled by worker {worker}"
         case HeldByEntry(position=position, attempts=attempts):
-            return f"the entry at {position:,} has failed {attempts} times, and is to be tried again"
+            return f"the entry at {position:,} has failed {attempts} times and will be retried"
         case HeldByHole(position=position, proven=False, writer=Writer() as writer):
-            return f"position {position:,} is missing, and the oldest transaction that may have it is {_named(writer)}"
+            return f"position {position:,} is missing, and the oldest transaction that may have it is {_describe_writer(writer)}"
         case HeldByHole(position=position):
             return f"position {position:,} is missing"
     raise AssertionError("unreachable")
@@ -219,59 +228,61 @@ def _pinned(known: list[StreamState]) -> Iterator[Finding]:
             yield Finding(
                 Grade.WARN,
                 "streams",
-                f"{stream.name} keeps entries that are past its retention since {group.name} has not handled them",
-                "Let a worker follow that group, delete it, or let retention override it on the page of the stream.",
+                f"{stream.name} keeps entries that are past its retention because {group.name} has not handled them",
+                "Start a worker for the group, delete the group, or let retention override it on the stream's "
+                "admin page.",
                 f"{stream.name}/{group.name}",
             )
 
 
-# --- putting right ------------------------------------------------------------------------------------
+# --- cursor repair ---
 
 
 class CannotRepair(Exception):
-    """A cursor is not repaired; the message says why."""
+    """Raised when a cursor cannot be repaired. The message gives the reason."""
 
 
 def repair_cursor(name: str, *, force: bool = False) -> str:
     """
-    Let a group that refuses to work adopt the log as it is, and return what was done, as a sentence. Raises CannotRepair.
+    Make a halted consumer group accept the stream's current table, and return a message that describes the result.
 
-    Not while a living worker follows it, or a range of it is leased, unless it is forced: such a process may know of the
-    other log what does not hold in this one, and take it for a proof before it looks again.
+    Raise CannotRepair if the group does not exist. Unless `force` is set, also raise it while a running worker consumes
+    the group or holds one of its ranges. That worker may remember which positions were final in the previous table, and
+    could wrongly skip them in the current one.
     """
     stream, slash, group = name.partition("/")
     if not (stream and slash and group):
-        raise CannotRepair(f"{name!r} is no group of a stream; write ledger/totals.")
+        raise CannotRepair(f"Invalid consumer group {name!r}: expected STREAM/GROUP, such as ledger/totals.")
     try:
         found = groups.find(stream, group)
     except StreamDoesNotExist as error:
         raise CannotRepair(str(error)) from error
     reason = _why_refused(name, found.id)
     if reason is None:
-        return f"{name} does not refuse to work: there is nothing to repair."
+        return f"{name} is not halted: there is nothing to repair."
     if not force:
-        _must_be_alone(name, found.id)
+        _require_no_workers(name, found.id)
     claimed, committed = groups.repair(stream, group)
     still = _why_refused(name, found.id)
     return (
-        f"{name} has adopted the log as it is, and goes on after {claimed:,}. What comes up to {committed:,} counts as done "
-        f"with, as before.{f' It refuses still: {still}' if still else ''}"
+        f"Repaired the cursor of {name}. The group continues after position {claimed:,}. Entries up to "
+        f"{committed:,} still count as handled.{f' The group is still halted: {still}' if still else ''}"
     )
 
 
-def _must_be_alone(name: str, group: int) -> None:
+def _require_no_workers(name: str, group: int) -> None:
     stop = (
-        "Stop it first: it may know of the other log what does not hold in this one. Where it is gone already, wait for a "
-        "lease, or give --force."
+        "Stop the worker first, because its cached state could make it skip entries. If it has already exited, "
+        "wait for its lease to expire or use --force."
     )
     if followers := [worker.name for worker in sql.LIVING_WORKERS.rows() if name in _followed_by(worker)]:
-        raise CannotRepair(f"{name} is followed by {', '.join(followers)}. {stop}")
+        raise CannotRepair(f"{name} is being consumed by {', '.join(followers)}. {stop}")
     if held := sql.HELD_RANGES.rows(group=group):
-        raise CannotRepair(f"The worker {held[0].worker} holds a range of {name} that has not lapsed. {stop}")
+        raise CannotRepair(f"The worker {held[0].worker} holds an unexpired lease on a range of {name}. {stop}")
 
 
 def _why_refused(name: str, group: int) -> str | None:
     rows = groups.probe([group], str(streams_sql.SESSION.row().system))
     if not rows:
-        raise CannotRepair(f"{name} has no cursor. A worker makes it when it starts.")
+        raise CannotRepair(f"{name} has no cursor. A worker creates it at startup.")
     return groups.why_refused(name, rows[0])

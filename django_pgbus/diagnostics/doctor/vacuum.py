@@ -1,4 +1,4 @@
-"""The looks of `pgbus_doctor` at dead rows: whether autovacuum removes them, and who keeps it from that."""
+"""The checks of `pgbus_doctor` that autovacuum removes dead rows and that no old transaction blocks it."""
 
 from __future__ import annotations
 
@@ -7,15 +7,17 @@ from typing import Any, Final
 from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
-OLD: Final = 300.0  # seconds that a transaction or a snapshot may last
-FAR_BEHIND: Final = 1_000_000  # transactions that a holder of unknown age may hold back
-MANY_DEAD: Final = 10_000  # rows
-# Room on each page for the versions of its rows; a test reads the migrations.
+OLD: Final = 300.0  # Warn about transactions and snapshots older than this many seconds.
+MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = (
+    1_000_000  # If a snapshot's age is unknown, warn when it is more than this many transactions old.
+)
+MANY_DEAD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
+# These tables keep free space on each page for updated row versions. A test compares the values with the migrations.
 FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_stream_leases": 50}
 
 
 def tables() -> Findings:
-    """Look whether autovacuum comes to our tables and keeps up, and whether their pages have the room they need."""
+    """Check that autovacuum is on and keeps up with the pgbus tables, and that they have the expected fillfactor."""
     rows = sql.TABLES.rows()
     found = [one for row in rows for one in _table(row)]
     if rows and not rows[0].autovacuum:
@@ -28,9 +30,7 @@ def tables() -> Findings:
         )
     yield from found
     if not found and rows and rows[0].autovacuum:
-        yield Finding(
-            Grade.OK, "autovacuum", f"on, and {sum(row.dead for row in rows):,} dead rows in {len(rows)} tables"
-        )
+        yield Finding(Grade.OK, "autovacuum", f"on; {sum(row.dead for row in rows):,} dead rows in {len(rows)} tables")
 
 
 def _table(row: Any) -> Findings:
@@ -46,14 +46,14 @@ def _table(row: Any) -> Findings:
         last = (
             f"last vacuumed {row.since:,.0f} s ago"
             if row.since is not None
-            else "not vacuumed since the statistics began"
+            else "not vacuumed since the statistics were reset"
         )
         yield Finding(
             Grade.WARN,
             "autovacuum",
-            f"lags behind: {row.name} has {row.dead:,} dead rows beside {row.live:,} living ones, {last}",
-            "See whether an old transaction holds it back (below), or give it more to spend "
-            "(autovacuum_vacuum_cost_limit, autovacuum_max_workers).",
+            f"lags behind: {row.name} has {row.dead:,} dead rows and {row.live:,} live rows, {last}",
+            "Check below whether an old transaction blocks vacuum, or raise autovacuum_vacuum_cost_limit and "
+            "autovacuum_max_workers.",
             row.name,
         )
     wanted = FILLFACTORS.get(row.name)
@@ -61,26 +61,30 @@ def _table(row: Any) -> Findings:
         yield Finding(
             Grade.WARN,
             "autovacuum",
-            f"{row.name} has fillfactor {row.fillfactor} instead of {wanted}: updates find no room on their page, and "
-            "change every index",
-            f"ALTER TABLE {row.name} SET (fillfactor = {wanted}); then VACUUM FULL in a quiet hour, or let the rows pass.",
+            f"{row.name} has fillfactor {row.fillfactor} instead of {wanted}: updated rows may not fit on their "
+            "page, so updates must write to every index",
+            f"ALTER TABLE {row.name} SET (fillfactor = {wanted}); then run VACUUM FULL at a quiet time, or wait "
+            "until the existing rows are replaced.",
             row.name,
         )
 
 
 def transactions() -> Findings:
-    """Look for what has been open for long, and for what holds back vacuum."""
+    """Check for long-running transactions and for old snapshots that block vacuum."""
     rows = sql.TRANSACTIONS.rows()
     timed = [row for row in rows if row.seconds is not None]
     oldest = next((row for row in timed if row.kind in {"session", "prepared transaction"}), None)
     hidden = len(rows) - len(timed)
-    unknown = f"; the age of {hidden} of other roles is hidden (GRANT pg_read_all_stats)" if hidden else ""
+    unknown = (
+        f"; the age of {hidden} transaction(s) of other roles is hidden (GRANT pg_read_all_stats)" if hidden else ""
+    )
     if oldest is not None and oldest.seconds > OLD:
         yield Finding(
             Grade.WARN,
             "transactions",
-            f"{_holder(oldest)} has been open for {oldest.seconds:.0f} s: keys it holds are waited for",
-            _end(oldest),
+            f"{_holder(oldest)} has been open for {oldest.seconds:.0f} s: jobs may be waiting for keys that it "
+            "has locked",
+            _remedy(oldest),
             oldest.name,
         )
     else:
@@ -92,17 +96,17 @@ def transactions() -> Findings:
             Grade.WARN,
             "snapshots",
             f"{_holder(worst)} holds back vacuum by {worst.behind:,} transactions",
-            f"Dead rows stay until it ends. {_end(worst)}",
+            f"Dead rows stay until it ends. {_remedy(worst)}",
             worst.name,
         )
     else:
-        yield Finding(Grade.OK, "snapshots", f"none is held for long{unknown}")
+        yield Finding(Grade.OK, "snapshots", f"no old snapshot blocks vacuum{unknown}")
 
 
 def _is_long(row: Any) -> bool:
-    """Return whether it is; of what has no beginning, by how many transactions it is behind."""
+    """Return whether a snapshot is too old: in seconds if its start is known, otherwise in transactions."""
     has_no_age = row.seconds is None or row.kind in {"replication slot", "standby"}
-    is_long: bool = row.behind > FAR_BEHIND if has_no_age else row.seconds > OLD
+    is_long: bool = row.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS if has_no_age else row.seconds > OLD
     return is_long
 
 
@@ -110,13 +114,13 @@ def _holder(row: Any) -> str:
     return f"{row.kind} {row.name} ({row.text})"
 
 
-def _end(row: Any) -> str:
+def _remedy(row: Any) -> str:
     match row.kind:
         case "session":
             return f"End it (SELECT pg_terminate_backend({row.name});), and set idle_in_transaction_session_timeout."
         case "prepared transaction":
             return f"COMMIT PREPARED '{row.name}' or ROLLBACK PREPARED '{row.name}'."
         case "replication slot":
-            return f"If nobody reads it: SELECT pg_drop_replication_slot('{row.name}');"
+            return f"If the slot is unused: SELECT pg_drop_replication_slot('{row.name}');"
         case _:
             return "End the long query on the standby, or set hot_standby_feedback = off there."

@@ -1,4 +1,4 @@
-"""Say what could keep jobs from running."""
+"""The `pgbus_doctor` command, which reports problems that could keep jobs from running."""
 
 from __future__ import annotations
 
@@ -15,33 +15,43 @@ from django_pgbus.worker.database_override import use_database
 
 
 class Command(BaseCommand):
-    """Print one line per finding, and what to do below it; or repair what is asked for."""
+    """Print each finding with its remedy, or repair the cursor of a consumer group."""
 
-    help = "Looks at settings, database, workers and queues, and says what is wrong and what to do. Exit code 1: fail."
-    requires_system_checks = ()  # They are the first thing it looks at.
+    help = (
+        "Checks the settings, database, workers and queues, and reports problems and how to fix them. Exits with "
+        "code 1 if a check fails."
+    )
+    requires_system_checks = ()  # The doctor runs the system checks itself and reports their messages.
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the options."""
-        parser.add_argument("--database", help="Alias of the pgbus tables to look at, if not that of the settings.")
+        parser.add_argument(
+            "--database", help="The database alias to check. Defaults to the alias that pgbus is configured to use."
+        )
         parser.add_argument(
             "--json",
             action="store_true",
-            help="Print one JSON document for machines, when all has been looked at, instead of lines.",
+            help="Print the findings as one JSON document after all checks have run.",
         )
         parser.add_argument(
             "--repair-cursor",
             metavar="STREAM/GROUP",
-            help="Instead of looking: let a group that refuses to work adopt the log as it is. Stop its workers before. It "
-            "never moves the cursor.",
+            help=(
+                "Instead of running the checks, repair a consumer group that is halted because its cursor does not "
+                "match the stream. Stop the group's workers first. The cursor's position does not change."
+            ),
         )
         parser.add_argument(
             "--force",
             action="store_true",
-            help="Repair although workers follow the group, or hold ranges of it: they are gone for good.",
+            help=(
+                "With --repair-cursor, repair even if workers still appear to run the group. Use only if they have "
+                "exited."
+            ),
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print the findings, and leave with 1 if one of them fails; or repair a cursor."""
+        """Repair a cursor if requested. Otherwise print the findings, and exit with code 1 if a check fails."""
         if options["database"]:
             try:
                 use_database(options["database"])
@@ -54,7 +64,7 @@ class Command(BaseCommand):
                 raise CommandError(str(error)) from error
             return
         if options["force"]:
-            raise CommandError("--force belongs to --repair-cursor.")
+            raise CommandError("--force can only be used with --repair-cursor.")
         found = []
         for finding in examine():
             found.append(finding)

@@ -1,4 +1,4 @@
-"""Answer questions of machines over stdin and stdout."""
+"""The `pgbus_mcp` command, which runs the MCP server over stdin and stdout."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ class Command(BaseCommand):
     """Serve MCP until stdin is closed."""
 
     help = (
-        "Answers questions of editors and agents about queues, jobs and locks (Model Context Protocol) over stdin and "
-        "stdout, until stdin is closed. It only reads. Needs the extra `mcp`."
+        "Runs a read-only Model Context Protocol (MCP) server over stdin and stdout, so that editors and "
+        "agents can inspect queues, jobs and locks. Exits when stdin is closed. Requires the `mcp` extra."
     )
-    requires_system_checks = ()  # their findings would be printed between the answers
+    requires_system_checks = ()  # Their output would be mixed into the protocol messages.
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Serve."""
+        """Check that the `mcp` extra is installed, then run the server."""
         try:
             require()
         except ImproperlyConfigured as error:
