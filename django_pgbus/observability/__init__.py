@@ -1,6 +1,7 @@
 """
-How machines look at pgbus: they read the same `stats.py` as the admin, so that no two of them disagree.
+Monitoring for pgbus: metrics, health checks, tracing and the MCP server.
 
-`metrics.scrape()` returns all numbers as plain families, as one snapshot saw them. `prometheus.py` and `appsignal.py` hand
-them on, each with its extra installed; `health.py` says whether a web process may get requests; `urls.py` has the addresses.
+They read the same `stats.py` modules as the admin, so their numbers agree. `metrics.scrape()` returns all metrics from
+one database snapshot. `prometheus.py` and `appsignal.py` export them, and each requires its extra. `health.py` checks
+whether a web process is ready for requests. `urls.py` defines the HTTP endpoints.
 """

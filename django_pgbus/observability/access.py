@@ -1,4 +1,4 @@
-"""Who may read the numbers: whoever knows the token, and staff who may see the workers."""
+"""Control access to the metrics: allow requests with the metrics token, and staff users who may view workers."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from django.http import HttpRequest
 
 from django_pgbus.conf import get_settings
 
-VIEW: Final = "pgbus.view_worker"  # a superuser has it
+VIEW: Final = "pgbus.view_worker"  # Superusers have this permission implicitly.
 
 
 class Access(Enum):
-    """Whether a request may read, and why not."""
+    """The result of the access check. Each value is the matching HTTP status code."""
 
     GRANTED = 200
-    UNKNOWN = 401  # says who it is with nothing, or with a wrong token
-    REFUSED = 403  # is signed in, and may not
+    UNKNOWN = 401  # no credentials, or a wrong token
+    REFUSED = 403  # signed in, but without permission
 
 
 def access(request: HttpRequest) -> Access:
-    """Return whether this request may read the numbers. A wrong token is refused whoever is signed in."""
+    """Check whether a request may read the metrics. A wrong token is rejected even if a user is signed in."""
     token = bearer(request)
     if token is not None:
         return Access.GRANTED if is_token(token, get_settings().METRICS_TOKEN) else Access.UNKNOWN
@@ -33,17 +33,17 @@ def access(request: HttpRequest) -> Access:
 
 
 def bearer(request: HttpRequest) -> str | None:
-    """Return the token of the request, None if it names none."""
+    """Return the request's bearer token, or None if it has none."""
     scheme, _, token = request.headers.get("Authorization", "").strip().partition(" ")
     return token.strip() if scheme.lower() == "bearer" else None
 
 
 def is_token(given: str, wanted: str | None) -> bool:
-    """Return whether it is the token that is wanted, in the same time whatever is given; where none is, nothing is."""
+    """Compare a token with the configured one in constant time. If no token is configured, return False."""
     if not wanted:
         return False
     try:
-        sent = given.encode("latin-1")  # as the bytes of a header are read
+        sent = given.encode("latin-1")  # Django decodes headers as Latin-1, so this restores the bytes.
     except UnicodeEncodeError:
         return False
     return secrets.compare_digest(sent, wanted.encode())

@@ -1,4 +1,4 @@
-"""What a scrape is made of: metrics that are declared, and families of samples."""
+"""Data types for metrics. A family is one metric together with its samples."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from django_pgbus.queues.stats import Count
 
 T = TypeVar("T")
 
-MOST_SERIES: Final = 500  # queues, groups or tasks that get series of their own
+MOST_SERIES: Final = 500  # the limit on queues, consumer groups or tasks in one section
 
 
 class Kind(StrEnum):
-    """How a metric behaves."""
+    """The type of a metric, as in Prometheus."""
 
     GAUGE = "gauge"  # goes up and down
     COUNTER = "counter"  # only rises
@@ -25,7 +25,7 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """A metric that is declared; the samples of a `bounded` one may stop at a bound (`queues.stats.Count`)."""
+    """The definition of a metric. If `bounded`, counting stops at a limit, so a sample can be a lower bound."""
 
     name: str
     help: str
@@ -36,7 +36,9 @@ class Metric:
 
 @dataclass(frozen=True, slots=True)
 class Histogram:
-    """How many fell into each bucket (not cumulative; the last is beyond all bounds), and their sum."""
+    """
+    The count in each bucket (not cumulative) and the sum of all values. The last bucket is above the highest bound.
+    """
 
     bounds: Sequence[float]
     counts: Sequence[int]
@@ -45,7 +47,7 @@ class Histogram:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One value; `labels` stand in the order of the metric's."""
+    """One value of a metric. `labels` holds the label values in the order of `Metric.labels`."""
 
     labels: tuple[str, ...]
     value: float | Histogram
@@ -63,12 +65,12 @@ class Family:
         return [(one.labels, float(one.value)) for one in self.samples if not isinstance(one.value, Histogram)]
 
     def histograms(self) -> list[tuple[tuple[str, ...], Histogram]]:
-        """Return (labels, histogram) of the others."""
+        """Return (labels, histogram) of the samples that are histograms."""
         return [(one.labels, one.value) for one in self.samples if isinstance(one.value, Histogram)]
 
 
 class Readings:
-    """What one section has read."""
+    """Collects the samples of one section during a scrape."""
 
     def __init__(self, metrics: Iterable[Metric]) -> None:
         self._samples: dict[Metric, list[Sample]] = {metric: [] for metric in metrics}
@@ -83,20 +85,20 @@ class Readings:
         self._samples[metric].append(Sample(labels, value))
 
     def first(self, found: Iterable[T]) -> list[T]:
-        """Return as many as get series of their own, and count the others."""
+        """Return the first `MAX_SERIES` items, and add the number of remaining items to `left_out`."""
         rest = iter(found)
         shown = list(islice(rest, MOST_SERIES))
         self.left_out += sum(1 for _ in rest)
         return shown
 
     def families(self) -> list[Family]:
-        """Return them by metric, as declared."""
+        """Return the collected samples grouped by metric, in the order of declaration."""
         return [Family(metric, samples) for metric, samples in self._samples.items()]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Section:
-    """Metrics that are read together, and fail together."""
+    """A group of metrics that one function reads. If that function fails, all of them are omitted."""
 
     name: str
     title: str

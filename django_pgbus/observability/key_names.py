@@ -1,8 +1,8 @@
 """
-Mask the names of keys before the admin or the MCP server shows them.
+Mask sensitive arguments in uniqueness and concurrency keys before the admin or the MCP server shows them.
 
-A job stores the masked name of its key when it is enqueued. That is not enough for jobs from version 0.1.0, or from
-before their task declared the argument sensitive: their names are worked out here, from their arguments.
+A job stores the masked name of its key when it is enqueued. Jobs enqueued by version 0.1.0, or before their task
+declared the argument sensitive, have no masked name. This module computes it from their arguments.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ if TYPE_CHECKING:
 
 J = TypeVar("J", "Job", "JobDetails")
 
-# By name, because a project's asgi.py imports the MCP server before Django is set up.
+# Models are listed by name, because a project's asgi.py imports the MCP server before Django is set up.
 JOB_MODELS: Final = ("Message", "Delayed", "BlockedExecution", "DeadLetter", "Archived")
 
 
 def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
     """
-    Return {id: constraints with masked names} for those of these (id, task path, constraints) that need a change.
+    Mask the key names in the constraints of jobs, which are given as (id, task path, constraints).
 
-    Makes one query if any of the tasks has sensitive arguments.
+    Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
     """
     bound = [(id, path, constraints.readable(text)) for id, path, text in jobs if text is not None]
     tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.at_entrance}}
@@ -55,19 +55,21 @@ def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int,
 
 
 def masked_jobs(jobs: Sequence[J]) -> list[J]:
-    """Return jobs whose constraints have masked names."""
+    """Return the jobs with sensitive arguments masked in their key names."""
     changed = masked_constraints((job.id, job.task, job.constraints) for job in jobs)
     return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
 
 
 def masked_locks(locks: Sequence[LockStats]) -> list[LockStats]:
-    """Return uniqueness keys with masked names."""
+    """Return the uniqueness keys with sensitive arguments masked in their names."""
     names = names_of([lock.message for lock in locks if not lock.of_batch and MASK not in lock.name])
     return [replace(lock, name=names.get(lock.key, lock.name)) for lock in locks]
 
 
 def masked_limits(keys: Sequence[KeyStats]) -> list[KeyStats]:
-    """Return concurrency keys with masked names, judged by their first holder and their last parked job."""
+    """
+    Return the concurrency keys with masked names, using the arguments of each key's first holder and last parked job.
+    """
     unmasked = [key for key in keys if MASK not in key.name]
     ids = [key.holders[0].message for key in unmasked if key.holders] + [key.highest for key in unmasked if key.highest]
     names = names_of(ids)
@@ -98,7 +100,9 @@ def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
 
 
 def _masked(part: Any, secrets: list[Any] | None) -> Any:
-    """Return a BoundKey or BoundLimit with a masked name; all of it is masked if the arguments could not be read."""
+    """
+    Return a BoundKey or BoundLimit with a masked name. The whole name is masked if the arguments could not be read.
+    """
     if part is None:
         return None
     name = part.name or part.key

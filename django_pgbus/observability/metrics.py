@@ -1,8 +1,8 @@
 """
-The numbers for monitors, as plain families.
+Collect all metrics in a form that does not depend on a monitoring system.
 
-What they mean stands with them, in `sections/`; Prometheus, AppSignal and the tests read the same. A section that cannot be
-read leaves out its own families and says so: the others stand, and so does the scrape.
+The metrics and their help texts are defined in `sections/`. If a section cannot be read, its metrics are omitted and
+`pgbus_scrape_section_up` is 0 for it. The other sections are still returned.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from django_pgbus.observability.families import Family, Metric, Readings, Sectio
 from django_pgbus.observability.sections import SECTIONS
 from django_pgbus.observability.snapshot import Look, look
 
-BUILD_INFO: Final = Metric("pgbus_build_info", "Always 1; the version of django-pgbus that answers.", ("version",))
+BUILD_INFO: Final = Metric("pgbus_build_info", "Always 1. The label gives the installed version of django-pgbus.", ("version",))
 SECTION_UP: Final = Metric(
     "pgbus_scrape_section_up",
-    "Whether a section of this scrape could be read; if not its metrics are left out.",
+    "1 if this section of the metrics could be read. If 0, its metrics are omitted.",
     ("section",),
 )
 SECTION_SECONDS: Final = Metric(
@@ -26,19 +26,19 @@ SECTION_SECONDS: Final = Metric(
 )
 LEFT_OUT: Final = Metric(
     "pgbus_series_left_out",
-    "Queues, streams, groups or tasks (at least so many) that got no series: each section stops at 500.",
+    "Queues, streams, consumer groups or tasks omitted because a section reports at most 500. This is a lower " "bound.",
     ("section",),
 )
 LOWER_BOUNDS: Final = Metric(
     "pgbus_scrape_lower_bounds",
-    "How many samples of a metric are lower bounds: their counting stopped, there are at least so many.",
+    "Number of samples of the metric that reached the counting limit, so their true value may be higher.",
     ("metric",),
 )
 OF_THE_SCRAPE: Final = (BUILD_INFO, SECTION_UP, SECTION_SECONDS, LEFT_OUT, LOWER_BOUNDS)
 
 
 def scrape() -> list[Family]:
-    """Return all families; never raises for the sake of a database that is away or slow."""
+    """Read and return all metrics. An unreachable or slow database causes omitted sections, not an exception."""
     about = Readings(OF_THE_SCRAPE)
     about.set(BUILD_INFO, 1, __version__)
     read: dict[str, list[Family]] = {}
@@ -46,7 +46,8 @@ def scrape() -> list[Family]:
         with look() as found:
             for section in SECTIONS:
                 read[section.name] = _read(section, found, about)
-    except Exception as error:  # it could not even begin, or its connection is gone: what was read before stands
+    # The snapshot could not start, or the connection was lost. Keep the sections that were already read.
+    except Exception as error:
         signals.scrape_failed.send_robust(scrape, section="", exception=error)
     for section in SECTIONS[len(read) :]:
         about.set(SECTION_UP, 0, section.name)
@@ -54,7 +55,7 @@ def scrape() -> list[Family]:
 
 
 def declared() -> list[Family]:
-    """Return all families without samples; asks nothing."""
+    """Return all metric families without samples. Makes no queries."""
     return [
         Family(metric) for metric in (*OF_THE_SCRAPE, *(metric for section in SECTIONS for metric in section.metrics))
     ]

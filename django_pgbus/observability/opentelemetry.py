@@ -1,12 +1,13 @@
 """
-OpenTelemetry: spans around what is enqueued, published and run, in the trace of whoever asked for it.
+Create OpenTelemetry spans when jobs are enqueued, events are published and jobs run, all in the caller's trace.
 
     from django_pgbus.observability.opentelemetry import instrument
 
-    instrument()  # in the `ready` of an app, or in the settings: in web processes and workers alike
+    instrument()  # in AppConfig.ready() or the settings, so that it runs in web processes and workers
 
-The API is all it needs (`pip install "django-pgbus[opentelemetry]"`); the project configures an SDK. Names and attributes
-follow the semantic conventions of messaging. No argument, payload, key or message of an exception becomes an attribute.
+This module needs only the OpenTelemetry API (`pip install "django-pgbus[opentelemetry]"`); the project configures an
+SDK. Span names and attributes follow the semantic conventions for messaging. Arguments, payloads, keys and exception
+messages are not recorded as attributes.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ _registered: Hook | None = None
 
 def instrument(tracer_provider: TracerProvider | None = None, *, links: bool = False, tracebacks: bool = False) -> None:
     """
-    Make a span of each enqueue, publish and run from now on; a second call replaces the first.
+    Start creating a span for each enqueue, publish and job run. A second call replaces the first.
 
-    A run belongs to the trace of whoever enqueued it; with `links` it begins one of its own, and points there.
-    `tracebacks` adds the traceback of a failed attempt, as the admin shows it: without what is declared `sensitive`, but
-    it may quote other arguments.
+    By default a run's span belongs to the trace that enqueued the job. With `links`, it starts a new trace that links
+    to that one. `tracebacks` adds the traceback of a failed attempt. As in the admin, `sensitive` arguments are masked
+    in the traceback, but it may quote other arguments.
     """
     global _registered
     uninstrument()
@@ -46,7 +47,7 @@ def instrument(tracer_provider: TracerProvider | None = None, *, links: bool = F
 
 
 def uninstrument() -> None:
-    """Make no more spans."""
+    """Stop creating spans."""
     global _registered
     if _registered is not None:
         tracing.unregister(_registered)
@@ -54,14 +55,14 @@ def uninstrument() -> None:
 
 
 class PgbusInstrumentor:
-    """What `opentelemetry-instrument` finds by its entry point."""
+    """The instrumentor that `opentelemetry-instrument` loads through the package's entry point."""
 
     def instrument(self, **kwargs: Any) -> None:
-        """Do as the function does; what else it is told is for others."""
+        """Call the module's `instrument()`. Keyword arguments other than `tracer_provider` are ignored."""
         instrument(kwargs.get("tracer_provider"))
 
     def uninstrument(self, **kwargs: Any) -> None:
-        """Do as the function does."""
+        """Call the module's `uninstrument()`."""
         uninstrument()
 
 
@@ -73,7 +74,7 @@ class _Spans:
 
     @contextmanager
     def sends(self, sending: Sending) -> Iterator[None]:
-        """Stand around an enqueue or a publish."""
+        """Wrap an enqueue or a publish in a producer span."""
         attributes: dict[str, Any] = {
             "messaging.system": SYSTEM,
             "messaging.operation.name": sending.operation,
@@ -96,7 +97,7 @@ class _Spans:
 
     @contextmanager
     def runs(self, running: Running) -> Iterator[None]:
-        """Stand around a run, which continues the trace that its message carries."""
+        """Wrap a job run in a consumer span, continuing the trace that is stored in the job's headers."""
         context, links = self._parent(running)
         token = contexts.attach(context)
         try:
@@ -115,7 +116,7 @@ class _Spans:
     def _parent(self, running: Running) -> tuple[Context, list[Link]]:
         try:
             context = propagate.extract(running.headers, context=Context())
-        except Exception:  # what somebody has written into the message; the run has its span all the same
+        except Exception:  # The trace headers are malformed. The run still gets a span, in a new trace.
             context = Context()
         if not self._links:
             return context, []

@@ -1,8 +1,8 @@
 """
-The numbers for Prometheus; needs the extra `prometheus`.
+Export the metrics to Prometheus. Requires the `prometheus` extra.
 
-`exposition()` is what our own address answers. A project with an address of its own registers a collector there:
-`registry.register(PgbusCollector())`.
+The pgbus metrics view returns `exposition()`. A project that has its own metrics endpoint can add the pgbus metrics to
+it with `registry.register(PgbusCollector())`.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ UNITS = ("seconds", "bytes")
 
 
 class PgbusCollector(Collector):
-    """Reads the numbers when it is asked, all from the database: one process of many is enough to scrape."""
+    """A Prometheus collector. It reads all metrics from the database, so scraping a single process is enough."""
 
     def describe(self) -> Iterator[Exposed]:
-        """Yield what there is, without asking the database: registering must not."""
+        """Yield the metric definitions without values, so that registering the collector makes no queries."""
         yield from map(_exposed, declared())
 
     def collect(self) -> Iterator[Exposed]:
-        """Yield the numbers of now."""
+        """Query the database and yield the current metrics."""
         yield from map(_exposed, scrape())
 
 
 def exposition(accept: str) -> tuple[bytes, str]:
-    """Return the numbers in the format that an Accept header asks for, and its content type."""
+    """Return the encoded metrics and their content type, in the format that the Accept header requests."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(PgbusCollector())
     encode, content_type = choose_encoder(accept)
@@ -65,6 +65,6 @@ def _exposed(family: Family) -> Exposed:
 
 
 def _buckets(histogram: Histogram) -> list[tuple[str, float]]:
-    """Return them as Prometheus counts: each with all below it."""
+    """Return the histogram's buckets with cumulative counts, as Prometheus expects."""
     bounds = [*map(floatToGoString, histogram.bounds), "+Inf"]
     return list(zip(bounds, accumulate(histogram.counts), strict=True))

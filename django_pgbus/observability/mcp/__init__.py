@@ -1,13 +1,15 @@
 """
-A server for machines that ask questions: what waits, why, and who holds what (Model Context Protocol).
+A read-only Model Context Protocol (MCP) server, with which agents can inspect queues, jobs, locks and streams.
 
-It only reads. Each call has a connection of its own, in a transaction that PostgreSQL lets write nothing, with a limit of
-time; answers are bounded, in English, and made of the `stats.py` that admin and metrics read. Arguments, results, tracebacks
-and data are redacted unless the server allows them (`PGBUS["MCP_PAYLOADS"]`) and the caller asks; what a task declares as
-sensitive stays masked even then. Names and keys are told: without them nothing could be explained.
+Each tool call uses a new database connection and a read-only transaction with a time limit. Responses are limited in
+size, are in English, and come from the same `stats.py` modules as the admin and the metrics.
 
-    manage.py pgbus_mcp          over stdin and stdout, for a program on this machine (`stdio.py`)
-    asgi.with_mcp(application)   over HTTP, beside a Django application, with a bearer token
+Arguments, results, tracebacks and event data are redacted unless `PGBUS["MCP_PAYLOADS"]` is on and the caller asks for
+them. Values declared as sensitive stay masked even then. Names and keys are returned, since they explain why a job
+waits.
 
-Needs the extra `mcp`; nothing else of pgbus imports this.
+    manage.py pgbus_mcp          serves over stdin and stdout, for a local client (`stdio.py`)
+    asgi.with_mcp(application)   serves over HTTP next to a Django application, with a bearer token
+
+This package requires the `mcp` extra. The rest of pgbus does not depend on it.
 """

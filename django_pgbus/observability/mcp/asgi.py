@@ -1,15 +1,15 @@
 """
-Serving over HTTP, beside a Django application.
+Serve MCP over HTTP, next to a Django ASGI application.
 
     from django.core.asgi import get_asgi_application
     from django_pgbus.observability.mcp.asgi import with_mcp
 
     application = with_mcp(get_asgi_application(), path="/pgbus/mcp")
 
-Off until `PGBUS["MCP_TOKEN"]` is set; then each request has to bring it as `Authorization: Bearer ...`. It must be made for
-a host of `ALLOWED_HOSTS`, and a browser's must come from this very site (or CSRF_TRUSTED_ORIGINS): a page elsewhere cannot
-reach the server through a name that it has pointed here. There are no sessions, each request is answered by itself, so any
-number of processes may serve, and no lifespan of the ASGI server is needed.
+The endpoint is disabled until `PGBUS["MCP_TOKEN"]` is set. Each request must then send `Authorization: Bearer <token>`.
+To prevent DNS rebinding, the host must be in ALLOWED_HOSTS, and an Origin header must name this site or one in
+CSRF_TRUSTED_ORIGINS. The server is stateless, so any number of processes can serve it, and it needs no ASGI lifespan
+events.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.observability.access import bearer, is_token
 from django_pgbus.observability.mcp.extra import require
 
-require()  # before what needs it is imported
+require()  # Raise a helpful error before the imports below can fail.
 
 from mcp.server.streamable_http_manager import StreamableHTTPSessionManager  # noqa: E402
 
@@ -40,7 +40,7 @@ Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
 Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-# It says of every request that it has started; whoever wants to read that can still ask for it.
+# This logger writes an INFO line for every request. Projects can lower its level again to see those lines.
 logging.getLogger("mcp.server.streamable_http_manager").setLevel(logging.WARNING)
 
 CHALLENGE: Final = 'Bearer realm="pgbus"'
@@ -48,7 +48,7 @@ Refusal = tuple[int, str, dict[str, str]]
 
 
 def with_mcp(application: Application, path: str = "/pgbus/mcp") -> Application:
-    """Return an application that serves MCP at `path`, and all else as the given one does."""
+    """Return an ASGI application that serves MCP at `path` and passes all other requests to `application`."""
     at = "/" + path.strip("/")
 
     async def both(scope: Scope, receive: Receive, send: Send) -> None:
@@ -61,7 +61,7 @@ def with_mcp(application: Application, path: str = "/pgbus/mcp") -> Application:
 
 
 async def mcp_application(scope: Scope, receive: Receive, send: Send) -> None:
-    """Answer one request, wherever it was routed from."""
+    """Handle one MCP request as an ASGI application, regardless of its path."""
     if refusal := _refusal(scope):
         await _answer(send, *refusal)
         return
@@ -71,7 +71,7 @@ async def mcp_application(scope: Scope, receive: Receive, send: Send) -> None:
 
 
 def _refusal(scope: Scope) -> Refusal | None:
-    """Return status, text and headers for a request that is not let in."""
+    """Return the status, body and headers with which to reject a request, or None if the request is allowed."""
     token = get_settings().MCP_TOKEN
     if token is None:
         return 404, "Not found", {}
@@ -79,17 +79,17 @@ def _refusal(scope: Scope) -> Refusal | None:
     try:
         host = request.get_host()
     except SuspiciousOperation:
-        return 400, "This host is not among ALLOWED_HOSTS.", {}
+        return 400, "The request's host is not in ALLOWED_HOSTS.", {}
     origin = request.headers.get("Origin")
     if origin is not None and origin != f"{request.scheme}://{host}" and not _is_trusted(origin):
-        return 403, "Another site asks.", {}
+        return 403, "Cross-origin requests are allowed only from CSRF_TRUSTED_ORIGINS.", {}
     given = bearer(request)
     if given is None:
-        return 401, "A bearer token is needed.", {"WWW-Authenticate": CHALLENGE}
+        return 401, "A bearer token is required.", {"WWW-Authenticate": CHALLENGE}
     if not is_token(given, token):
-        return 401, "This is not the token.", {"WWW-Authenticate": f'{CHALLENGE}, error="invalid_token"'}
-    if request.method != "POST":  # a GET would open a stream on which nothing is ever sent
-        return 405, "Ask with POST.", {"Allow": "POST"}
+        return 401, "This is not the token.", {"WWW-Authenticate": "Invalid bearer token."}
+    if request.method != "POST":  # A GET would open an event stream on which this server never sends anything.
+        return 405, "Method not allowed. Use POST.", {"Allow": "POST"}
     return None
 
 
@@ -109,7 +109,7 @@ def _is_trusted(origin: str) -> bool:
 
 
 def _path(scope: Scope) -> str:
-    """Return the path below the script's prefix."""
+    """Return the request path without the ASGI `root_path` prefix."""
     path, root = str(scope.get("path", "")), str(scope.get("root_path", ""))
     return path.removeprefix(root) if root and path.startswith(root) else path
 

@@ -1,8 +1,8 @@
 """
-What every tool stands on: a connection of its own, on which nothing can be written.
+Open a dedicated, read-only database connection for each MCP tool call.
 
-PostgreSQL refuses whatever would write, and cannot be talked out of it before the transaction ends. The connection comes
-from no pool, so none of its settings reaches anybody else, and it is closed when the answer is there.
+PostgreSQL rejects every write until the transaction ends. The connection is not pooled, so its settings cannot affect
+other code, and it is closed when the call finishes.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import close, own_connection
 
-PATIENCE: Final = 5_000  # milliseconds of one statement, and of the wait for a lock that somebody took by hand
-CONNECTS_WITHIN: Final = 5  # seconds
+PATIENCE: Final = 5_000  # used as both statement_timeout and lock_timeout
+CONNECTS_WITHIN: Final = 5 
 
 READ_ONLY = Statement(
     sql="""
@@ -32,7 +32,7 @@ READ_ONLY = Statement(
 
 @contextmanager
 def reading() -> Iterator[None]:
-    """Let this thread read the tables of pgbus for one answer, in English."""
+    """Run the block in a read-only transaction on a new connection, with translations turned off."""
     alias = database()
     before = connections[alias]
     connection = own_connection("mcp", connect_timeout=CONNECTS_WITHIN)

@@ -1,4 +1,4 @@
-"""The extra that the server needs: what to say where it is missing, instead of an ImportError from the depths."""
+"""Check that the `mcp` extra is installed, so that users get installation instructions instead of an ImportError."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
 
-WANTED: Final = 2  # the major version whose interface is used
+WANTED: Final = 2  # of the `mcp` package
 
 
 def require() -> None:
-    """Raise ImproperlyConfigured, saying what to install, unless the SDK is there in a version that fits."""
+    """Raise ImproperlyConfigured unless the supported major version of the `mcp` package is installed."""
     try:
         found = version("mcp")
     except PackageNotFoundError:

@@ -1,4 +1,4 @@
-"""Texts, times and refusals as machines read them: English, UTC, and nothing that cannot be sent as UTF-8."""
+"""Format values for MCP responses: timestamps in UTC, and strings that are limited in length and valid as UTF-8."""
 
 from __future__ import annotations
 
@@ -15,36 +15,36 @@ MOST_OF_A_NAME: Final = 300
 
 
 class Refused(Exception):
-    """A question that has no answer; its message says why, in words for who asked."""
+    """Raised when a tool call cannot be answered. The message is returned to the MCP client."""
 
 
 def utc(at: datetime | None) -> datetime | None:
-    """Return a time in UTC, whatever USE_TZ says."""
+    """Convert an optional timestamp to UTC, regardless of USE_TZ."""
     return None if at is None else known_utc(at)
 
 
 def known_utc(at: datetime) -> datetime:
-    """Return a time in UTC that is there."""
+    """Convert a timestamp to UTC. A naive timestamp is taken to be in the current time zone."""
     return (at if is_aware(at) else make_aware(at)).astimezone(UTC)
 
 
 def told(at: datetime) -> str:
-    """Return a time within a sentence, to the second."""
+    """Format a timestamp in UTC, to the second, for use in a sentence."""
     return f"{known_utc(at):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def name(text: str) -> str:
-    """Return the name or key of something, cut where it is longer than any should be."""
+    """Return a name or key, truncated if it is unreasonably long."""
     return text_of(text, MOST_OF_A_NAME)
 
 
 def text_of(text: str, most: int = MOST_CHARACTERS) -> str:
-    """Return a text that can be sent, cut after `most` characters, saying so."""
+    """Return `text` as a string that is valid UTF-8, truncated with a notice if it exceeds `most` characters."""
     if len(text) > most:
-        text = f"{text[:most]}… (cut here; {len(text):,} characters in all)"
+        text = f"{text[:most]}… (truncated; {len(text):,} characters in total)"
     return text.encode("utf-8", "backslashreplace").decode("utf-8")
 
 
 def rounded(seconds: float | None) -> float | None:
-    """Return seconds to the millisecond: more of them tell nothing."""
+    """Round a number of seconds to milliseconds."""
     return None if seconds is None else round(seconds, 3)

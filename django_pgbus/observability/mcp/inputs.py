@@ -1,4 +1,4 @@
-"""What tools take: each input with its bounds and what it means, checked before anything is asked."""
+"""Argument types shared by the MCP tools. Each has limits and a description, and is validated before any query."""
 
 from __future__ import annotations
 
@@ -16,41 +16,42 @@ MOST_OF_A_TEXT: Final = 1_000
 
 
 def _storable(text: str) -> str:
-    """Return a text that PostgreSQL can hold: no other is stored anywhere, and asking for one would be an error there."""
+    """
+    Reject a string that PostgreSQL cannot store. It could match nothing, and querying for it would raise an error.
+    """
     if text and (problem := why_unusable(text)):
-        raise ValueError(f"the text {problem}")
+        raise ValueError(f"the string {problem}")
     return text
 
 
 Text = Annotated[str, AfterValidator(_storable), Field(max_length=MOST_OF_A_TEXT)]
-Limit = Annotated[int, Field(ge=1, le=MOST_ROWS, description="How many at most.")]
-Id = Annotated[int | str, Field(description="The id of a job, as logs, results and the admin have it: 42 or '42'.")]
-Before = Annotated[int | str | None, Field(description="To go on: `next` of the answer before.")]
+Limit = Annotated[int, Field(ge=1, le=MOST_ROWS, description="The maximum number of results.")]
+Id = Annotated[int | str, Field(description="The job id, as shown in logs, task results and the admin: 42 or '42'.")]
+Before = Annotated[int | str | None, Field(description="To get the next page, pass `next` from the previous response.")]
 IncludePayload = Annotated[
     bool,
     Field(
-        description="Tell arguments, results, tracebacks and data too, if the server allows it. What is declared as "
-        "sensitive stays masked."
+        description=("Include arguments, results, tracebacks and event data, if the server allows it. Values declared as " "sensitive stay masked.")
     ),
 ]
 
 
-def known_id(given: Any, what: str = "job") -> int:
-    """Return the number of an id; refuses what no id looks like."""
+def known_id(given: Any, what: str = "job id") -> int:
+    """Return an id as an integer, or raise `Refused` if it is invalid. `what` names the argument in the error."""
     id = parsed_id(given)
     if id is None:
-        raise Refused(f"That is no id of a {what}: ids are whole numbers from 1, as in 42.")
+        raise Refused(f"Invalid {what}: expected a positive integer, such as 42.")
     return id
 
 
 def before_of(given: Any) -> int:
-    """Return below which id a page begins."""
-    return 2**63 - 1 if given is None else known_id(given, "page; it is `next` of the answer before")
+    """Return the exclusive upper limit of the ids on a page, given the `before` argument."""
+    return 2**63 - 1 if given is None else known_id(given, "`before` (pass `next` from the previous response)")
 
 
 def event_id(given: str) -> UUID:
-    """Return the id of an event; refuses what no such id looks like."""
+    """Return an event id as a UUID, or raise `Refused` if it is invalid."""
     try:
         return UUID(given)
     except ValueError:
-        raise Refused("That is no id of an event: they look like 0192b3f4-0000-7000-8000-0123456789ab.") from None
+        raise Refused("Invalid event id: expected a UUID, such as 0192b3f4-0000-7000-8000-0123456789ab.") from None

@@ -1,4 +1,4 @@
-"""How a job stands, in words: of one that has not ended as `diagnostics/job_status.py` says it to everybody."""
+"""Describe a job's status for MCP responses. Unfinished jobs use the descriptions of `diagnostics/job_status.py`."""
 
 from __future__ import annotations
 
@@ -9,18 +9,20 @@ from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import formatting
 
 ENDED: Final = {
-    "succeeded": "It ran, and succeeded.",
-    "discarded": "A person or its own policy discarded it: it never runs again.",
-    "skipped": "Another delivery of its event was handled, so this one was not run.",
+    "succeeded": "The job succeeded.",
+    "discarded": "The job was discarded by an operator or by its task's policy, and will not run again.",
+    "skipped": "The job was skipped because its handler had already handled this event.",
 }
 DIED: Final = {
-    "exhausted": "It failed in its last attempt: it runs again only if a person redrives it.",
-    "gave_up": "It gave up before its last attempt: it runs again only if a person redrives it.",
+    "exhausted": "The job failed its last attempt. It runs again only if an operator redrives it.",
+    "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator redrives it.",
 }
 
 
 class Stands(NamedTuple):
-    """How it stands in a word or two, why in a sentence, and the command that mends it, if one does."""
+    """
+    A job's short status, a sentence that explains it, and a shell command that fixes the problem, if there is one.
+    """
 
     state: str
     reason: str
@@ -28,7 +30,7 @@ class Stands(NamedTuple):
 
 
 def standing(job: Any, situation: Situation) -> Stands:
-    """Return how a job stands, wherever it is."""
+    """Return the status of a job in any state."""
     found = job_status.standing(job, situation)
     if job.state == "dead":
         reason = DIED.get(job.reason, formatting.name(job.reason))

@@ -1,9 +1,10 @@
 """
-What a job carries, as far as machines may read it.
+Prepare the payloads, results and tracebacks of jobs for MCP responses.
 
-Redacted means that nothing of it is told but how much there is. What is told has the sensitive parts masked, as in the
-admin: what a task, handler or consumer declares, by name and at whatever depth, and everything of one that this process
-cannot import, since nobody can say then what is sensitive. It is JSON as text, cut where it is long.
+By default they are redacted: the response shows only the payload's size. When they are included, the values that a
+task, handler or consumer declares as sensitive are masked at any depth, as in the admin. If this process cannot import
+that code, everything is masked, because the sensitive names are unknown. Payloads are returned as JSON strings,
+truncated if long.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """One failed attempt on record; `exception` is the class of what was raised."""
+    """One recorded failed attempt. `exception` is the dotted path of the exception class."""
 
     number: int | None
     exception: str
@@ -54,9 +55,9 @@ class Attempt:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Carried:
     """
-    What one job carries, as far as it may be told.
+    The payload, result and failed attempts of a job, after redaction or masking.
 
-    `payload` holds the arguments of a task, or what an event says and its headers; `result` is None where there is none.
+    `payload` holds a task's arguments, or an event's payload and headers. `result` is None if the job has no result.
     """
 
     payload: str = field(repr=False)
@@ -64,26 +65,26 @@ class Carried:
     attempts: list[Attempt] = field(repr=False)
 
 
-def may_tell(include_payload: bool) -> bool:  # noqa: FBT001  (as the tool was asked)
-    """Return whether the server allows what the caller asks for."""
+def may_tell(include_payload: bool) -> bool:  # noqa: FBT001  (the tool's argument is passed through)
+    """Return whether the caller asked for payloads and the server allows them."""
     return include_payload and get_settings().MCP_PAYLOADS
 
 
 def why_redacted(include_payload: bool) -> str:  # noqa: FBT001
-    """Return why nothing of a payload is told, empty where it is."""
+    """Return a message that explains why payloads are redacted, or an empty string if they are included."""
     if may_tell(include_payload):
         return ""
     if include_payload:
-        return 'Payloads are redacted: this server does not tell them (PGBUS["MCP_PAYLOADS"] is False).'
-    return "Payloads are redacted: ask with include_payload=true, if this server allows it."
+        return "Payloads are redacted: this server does not allow them (PGBUS[\"MCP_PAYLOADS\"] is False)."
+    return "Payloads are redacted. Pass include_payload=true to see them, if this server allows it."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Code:
     """
-    What a job runs, as far as this process can import it: a task, the handler of an event, or the consumer of an entry.
+    The code that a job runs: a task, an event handler or a stream consumer.
 
-    `most` is how many attempts it has, None where nobody can say.
+    `found` is the imported object and `max_attempts` its attempt limit. Both are None if this process cannot import it.
     """
 
     kind: str
@@ -92,12 +93,12 @@ class Code:
 
     @property
     def missing(self) -> bool:
-        """Return whether nothing of that kind stands at the stored path here."""
+        """Return whether this process failed to find the code at the job's stored import path."""
         return self.found is None
 
 
 def code_of(job: JobDetails) -> Code:
-    """Return what a job runs."""
+    """Look up the task, event handler or stream consumer that a job runs."""
     if job.topic is not None and kind_of(job.topic) == "entry":
         stream, _, group = job.topic.partition("/")
         consumer = consumer_of(stream, group, job.task)
@@ -111,7 +112,7 @@ def code_of(job: JobDetails) -> Code:
 
 
 def of_job(job: JobDetails, code: Code, *, tell: bool) -> Carried:
-    """Return what a job carries."""
+    """Return a job's payload, result and failed attempts: masked if `show_payload` is true, otherwise redacted."""
     if not tell:
         return redacted(job.payload, job.result, job.errors)
     match code.kind:
@@ -123,13 +124,13 @@ def of_job(job: JobDetails, code: Code, *, tell: bool) -> Carried:
 
 
 def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | None) -> Carried:
-    """Return what the job of a task carries."""
+    """Return the masked arguments, result and failed attempts of a job that runs a task."""
     if task is None:
         return _hidden(result, errors)
     try:
         args, kwargs = decode(payload)
         shown = masked(task, args, kwargs)
-    except UNREADABLE:  # nobody can say which part of it is sensitive
+    except UNREADABLE:  # The payload cannot be decoded, so its sensitive parts cannot be located.
         return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
     scrub = Scrubber(secrets_of(task, args, kwargs))
     return Carried(
@@ -140,7 +141,7 @@ def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | No
 
 
 def of_event(payload: str, errors: Any, *, handler: Handler | None) -> Carried:
-    """Return what a handler's copy of an event carries; what a handler returns is not kept."""
+    """Return the masked payload and failed attempts of a job that handles an event. Handlers store no result."""
     if handler is None:
         return _hidden(None, errors)
     hidden = handler.policy.sensitive
@@ -158,7 +159,7 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> Carried:
 
 
 def published(payload: str, hidden: tuple[str, ...]) -> str:
-    """Return what an event says, with the values of these keys masked."""
+    """Return an event's payload and headers as JSON, with the values of the `hidden` keys masked."""
     try:
         body, headers = running.opened(payload)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
@@ -168,7 +169,7 @@ def published(payload: str, hidden: tuple[str, ...]) -> str:
 
 
 def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carried:
-    """Return what an entry of a stream carries that was routed into a queue."""
+    """Return the masked payload and failed attempts of a job that was created from a stream entry."""
     if consumer is None:
         return _hidden(None, errors)
     try:
@@ -184,7 +185,7 @@ def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carrie
 
 
 def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) -> tuple[str, str]:
-    """Return the payload of an entry of a stream, and the traceback of its last failure."""
+    """Return the masked payload of a stream entry and the masked traceback of its last failure."""
     if consumer is None:
         return MASK, MASK if traceback else ""
     if payload is None:
@@ -212,7 +213,7 @@ def _hidden(result: str | None, errors: Any) -> Carried:
 
 
 def _as_stored(payload: str, result: str | None, errors: Any) -> Carried:
-    """Return what cannot be read as it stands: nothing of it is declared as sensitive."""
+    """Return an undecodable payload unchanged. Use this only if the job's code declares nothing as sensitive."""
     return Carried(
         payload=formatting.text_of(payload),
         result=None if result is None else formatting.text_of(_pretty(result)),
@@ -221,7 +222,7 @@ def _as_stored(payload: str, result: str | None, errors: Any) -> Carried:
 
 
 def _attempts(errors: Any, scrub: Callable[[str], str]) -> list[Attempt]:
-    """Return the failed attempts on record, the last one first."""
+    """Return the most recent failed attempts, newest first."""
     try:
         entries = json.loads(errors) if isinstance(errors, str) else errors
     except (ValueError, RecursionError):
@@ -243,7 +244,7 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
 
 
 def exception_class(recorded: Any) -> str:
-    """Return the path of a class of exceptions; nothing else that may stand in its place is told."""
+    """Return the stored dotted path of an exception class, or an empty string if the value is not such a path."""
     text = str(recorded or "")
     return formatting.name(text) if all(part.isidentifier() or part == "<locals>" for part in text.split(".")) else ""
 
@@ -256,7 +257,9 @@ def _pretty(stored: str) -> str:
 
 
 def _scrubbed_json(stored: str, scrub: Callable[[str], str]) -> str:
-    """Return a JSON document without what it quotes, as text or as a number; JSON may write a text otherwise than it is."""
+    """
+    Remove sensitive strings and numbers from a JSON document. It is parsed first, since JSON escapes can hide them.
+    """
     try:
         return _json(value_without(json.loads(stored), scrub))
     except (ValueError, RecursionError):

@@ -1,8 +1,8 @@
 """
-Serving over stdin and stdout: for a program on this machine that starts the command itself.
+Serve MCP over stdin and stdout, for a local client that starts `manage.py pgbus_mcp` itself.
 
-Only the protocol goes to the real stdout. Whatever else is printed, by us, by code of the project that is imported on the
-way, or by what that starts, goes to stderr.
+Only protocol messages go to the real stdout. Anything else that pgbus, the project's code or a subprocess prints is
+redirected to stderr.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from django_pgbus.observability.mcp.server import build
 
 
 def serve() -> None:
-    """Answer until stdin is closed."""
+    """Run the MCP server until stdin is closed."""
     sys.stdout.flush()
     protocol = os.dup(1)
     os.dup2(2, 1)

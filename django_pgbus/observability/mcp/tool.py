@@ -1,7 +1,7 @@
 """
-A tool: a function that reads, with the schemas of what it takes and returns made from its signature.
+Turn a Python function into an MCP tool, with input and output schemas derived from its signature.
 
-What it is asked is checked before it runs; a wrong question is answered in words, and what was asked is not repeated.
+Arguments are validated before the function runs. Validation errors never repeat the values that the client sent.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from django_pgbus.observability.mcp.formatting import Refused
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tool:
-    """One tool, as the server offers it."""
+    """One MCP tool: its function, its description, and the pydantic models of its arguments and result."""
 
     name: str
     description: str
@@ -28,7 +28,7 @@ class Tool:
 
     @classmethod
     def of(cls, function: Callable[..., Any]) -> Tool:
-        """Return the tool that a function is; its docstring says what it tells."""
+        """Create a tool from a function. The function's docstring becomes the tool's description."""
         hints = get_type_hints(function, include_extras=True)
         answer = hints.pop("return")
         parameters = inspect.signature(function).parameters
@@ -46,16 +46,16 @@ class Tool:
 
     @property
     def input_schema(self) -> dict[str, Any]:
-        """Return the JSON schema of what it takes."""
+        """Return the JSON schema of the tool's arguments."""
         return self.asked.model_json_schema()
 
     @property
     def output_schema(self) -> dict[str, Any]:
-        """Return the JSON schema of what it returns."""
+        """Return the JSON schema of the tool's result."""
         return self.answer.json_schema(mode="serialization")
 
     def arguments(self, given: Any) -> dict[str, Any]:
-        """Return what it is called with; refuses what it does not take."""
+        """Validate the client's arguments and return them as keyword arguments. Raise `Refused` if they are invalid."""
         try:
             checked = self.asked.model_validate(given)
         except ValidationError as error:
@@ -63,7 +63,7 @@ class Tool:
         return {name: getattr(checked, name) for name in self.asked.model_fields}
 
     def call(self, arguments: dict[str, Any]) -> dict[str, Any]:
-        """Return the answer as JSON can hold it."""
+        """Call the tool's function and return its result as JSON-compatible data."""
         answered: dict[str, Any] = self.answer.dump_python(self.function(**arguments), mode="json")
         return answered
 

@@ -1,4 +1,4 @@
-"""The sections of a scrape, one for each component that has numbers."""
+"""The list of metric sections. Each pgbus component with metrics has one section."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The batches."""
+"""Metrics for batches."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from django_pgbus.observability.families import Metric, Readings, Section
 
 OPEN: Final = Metric("pgbus_batches_open", "Batches that are not finished.", bounded=True)
 OLDEST: Final = Metric(
-    "pgbus_batches_oldest_open_age_seconds", "How long the first of the unfinished batches is open; 0 if there is none."
+    "pgbus_batches_oldest_open_age_seconds", "Age of the oldest unfinished batch; 0 if there is none."
 )
 
 
 def read(readings: Readings) -> None:
-    """Read what is not finished."""
+    """Read the number of unfinished batches and the age of the oldest."""
     unfinished = stats.unfinished()
     readings.set(OPEN, unfinished.number)
     readings.set(OLDEST, unfinished.oldest or 0.0)

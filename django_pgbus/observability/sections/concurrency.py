@@ -1,4 +1,4 @@
-"""The limits and who waits for them; keys are data of users, and never a label."""
+"""Metrics for concurrency limits and parked jobs. Keys contain user data, so they are never used as labels."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ from django_pgbus.concurrency import stats
 from django_pgbus.observability.families import Metric, Readings, Section
 
 BLOCKED: Final = Metric(
-    "pgbus_concurrency_blocked_executions", "Jobs that are parked because their key is at its limit.", bounded=True
+    "pgbus_concurrency_blocked_executions", "Jobs that are parked (waiting) because their concurrency key is at its limit.", bounded=True
 )
 BLOCKED_OLDEST: Final = Metric(
-    "pgbus_concurrency_blocked_oldest_age_seconds", "How long the first of these jobs is parked; 0 if none is."
+    "pgbus_concurrency_blocked_oldest_age_seconds", "Longest wait of a job parked by a concurrency limit; 0 if there is none."
 )
-SLOTS: Final = Metric("pgbus_concurrency_slots_held", "Slots of limits that are held.", bounded=True)
-AT_LIMIT: Final = Metric("pgbus_concurrency_keys_at_limit", "Keys of limits all of whose slots are held.", bounded=True)
+SLOTS: Final = Metric("pgbus_concurrency_slots_held", "Concurrency slots in use.", bounded=True)
+AT_LIMIT: Final = Metric("pgbus_concurrency_keys_at_limit", "Concurrency keys whose slots are all in use.", bounded=True)
 FOR_KEYS: Final = Metric(
-    "pgbus_uniqueness_blocked_executions", "Jobs that are parked until a uniqueness key is free.", bounded=True
+    "pgbus_uniqueness_blocked_executions", "Jobs that are parked (waiting) until a uniqueness key is free.", bounded=True
 )
 FOR_KEYS_OLDEST: Final = Metric(
-    "pgbus_uniqueness_blocked_oldest_age_seconds", "How long the first of these jobs is parked; 0 if none is."
+    "pgbus_uniqueness_blocked_oldest_age_seconds", "Longest wait of a job parked for a uniqueness key; 0 if there is none."
 )
 
 
 def read(readings: Readings) -> None:
-    """Read what the Locks page shows of all keys together."""
+    """Read the totals over all keys, as shown on the Locks page of the admin."""
     totals = stats.totals()
     readings.set(BLOCKED, totals.parked.number)
     readings.set(BLOCKED_OLDEST, totals.parked.oldest or 0.0)
@@ -36,7 +36,7 @@ def read(readings: Readings) -> None:
 
 SECTION: Final = Section(
     name="concurrency",
-    title="Limits, and who is parked",
+    title="Concurrency limits and parked jobs",
     metrics=(BLOCKED, BLOCKED_OLDEST, SLOTS, AT_LIMIT, FOR_KEYS, FOR_KEYS_OLDEST),
     read=read,
 )

@@ -1,4 +1,4 @@
-"""The tables, and what keeps vacuum from its work."""
+"""Metrics for the pgbus tables, and for old transactions that block vacuum."""
 
 from __future__ import annotations
 
@@ -11,29 +11,28 @@ from django_pgbus.postgres import stats
 
 TABLE: Final = ("table",)
 
-LIVE: Final = Metric("pgbus_table_live_tuples", "Live rows of a table, as the server's statistics have it.", TABLE)
+LIVE: Final = Metric("pgbus_table_live_tuples", "Live rows in the table, according to PostgreSQL's statistics.", TABLE)
 DEAD: Final = Metric("pgbus_table_dead_tuples", "Dead rows of a table that vacuum has not removed yet.", TABLE)
 SIZE: Final = Metric(
-    "pgbus_table_size_bytes", "Size of a table with its indexes; those of streams are told with them.", TABLE
+    "pgbus_table_size_bytes", "Size of the table, including indexes. For streams, see pgbus_stream_size_bytes.", TABLE
 )
 VACUUMED: Final = Metric(
     "pgbus_table_last_vacuum_age_seconds",
-    "How long ago a table was vacuumed, by hand or by itself; left out for one that never was.",
+    "Time since the table's last manual or automatic vacuum. Omitted if it was never vacuumed.",
     TABLE,
 )
 TRANSACTION: Final = Metric(
     "pgbus_oldest_transaction_age_seconds",
-    "How long the oldest transaction of this database is open; prepared ones too.",
+    "Age of the oldest open transaction in this database, including prepared transactions.",
 )
 HELD_BACK: Final = Metric(
     "pgbus_vacuum_held_back_transactions",
-    "How many transactions ago the oldest snapshot was taken (sessions, prepared transactions, replication slots): "
-    "what died since cannot be removed.",
+    "Age, in transactions, of the oldest snapshot held by a session, prepared transaction or replication slot. " "Vacuum cannot remove rows that were deleted since then.",
 )
 
 
 def read(readings: Readings) -> None:
-    """Read the statistics of our tables and the transactions."""
+    """Read the statistics of the pgbus tables and the age of the oldest transaction."""
     for table in stats.tables(model._meta.db_table for model in apps.get_app_config("pgbus").get_models()):
         readings.set(LIVE, table.live, table.name)
         readings.set(DEAD, table.dead, table.name)

@@ -1,4 +1,4 @@
-"""The copies of events."""
+"""Metrics for the jobs that deliver events to handlers."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from django_pgbus.observability.families import Metric, Readings, Section
 
 COPIES: Final = Metric(
     "pgbus_event_copies",
-    "Handlers' copies of events that are ready, running, delayed or dead.",
+    "Jobs that deliver an event to a handler, by state: ready, running, delayed or dead.",
     ("state",),
     bounded=True,
 )
 
 
 def read(readings: Readings) -> None:
-    """Read where the copies are."""
+    """Count the event jobs in each state."""
     counts = stats.counts()
     for state in ("ready", "running", "delayed", "dead"):
         readings.set(COPIES, getattr(counts, state), state)

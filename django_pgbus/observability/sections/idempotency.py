@@ -1,4 +1,4 @@
-"""The claims on events, and what was counted of events that were not handled."""
+"""Metrics for the claims of idempotent event handlers, and for skipped and unrouted events."""
 
 from __future__ import annotations
 
@@ -9,32 +9,32 @@ from django_pgbus.observability.families import Kind, Metric, Readings, Section
 
 CLAIMS: Final = Metric(
     "pgbus_event_claims",
-    "Claims of idempotent handlers: running, silent (their run was not heard of), or completed and remembered.",
+    "Claims that idempotent handlers hold on events, by state: running, silent (the worker is unresponsive) or " "completed.",
     ("state",),
     bounded=True,
 )
 SKIPPED: Final = Metric(
     "pgbus_events_skipped_total",
-    "Deliveries of events that were skipped as duplicates, by reason.",
+    "Event deliveries that were skipped as duplicates, by reason.",
     ("reason",),
     Kind.COUNTER,
     bounded=True,
 )
 UNROUTED: Final = Metric(
     "pgbus_events_unrouted",
-    "Events that met no handler, of the topics seen within ARCHIVE_RETENTION. Falls when a topic is forgotten.",
+    "Events published without a subscribed handler, for topics seen within ARCHIVE_RETENTION. Decreases when a " "topic's record is deleted.",
     bounded=True,
 )
 EVENT_COUNT: Final = Metric(
     "pgbus_event_count",
-    "Events that no handler ran for: status `skipped` with the reason, or `unrouted` if no handler had subscribed.",
+    "Events for which no handler ran. Status is `skipped` (with a reason), or `unrouted` if no handler was " "subscribed.",
     ("status", "reason"),
     bounded=True,
 )
 
 
 def read(readings: Readings) -> None:
-    """Read the claims and the counts."""
+    """Read the numbers of claims, skipped deliveries and unrouted events."""
     counts = stats.counts()
     for state in ("running", "silent", "completed"):
         readings.set(CLAIMS, getattr(counts, state), state)
@@ -48,7 +48,7 @@ def read(readings: Readings) -> None:
 
 SECTION: Final = Section(
     name="idempotency",
-    title="Claims, and events not handled",
+    title="Idempotency claims and unhandled events",
     metrics=(CLAIMS, SKIPPED, UNROUTED, EVENT_COUNT),
     read=read,
 )

@@ -1,4 +1,4 @@
-"""The queues."""
+"""Metrics for queues."""
 
 from __future__ import annotations
 
@@ -12,40 +12,40 @@ QUEUE: Final = ("queue",)
 
 DEPTH: Final = Metric(
     "pgbus_queue_depth",
-    "Jobs of a queue that are ready, running or delayed; parked ones are counted with the limits.",
+    "Jobs in the queue that are ready, running or delayed. Parked jobs have separate metrics.",
     QUEUE,
     bounded=True,
 )
-READY: Final = Metric("pgbus_queue_ready", "Jobs of a queue that a worker may claim now.", QUEUE, bounded=True)
-RUNNING: Final = Metric("pgbus_queue_running", "Jobs of a queue that are leased to a worker.", QUEUE, bounded=True)
-DELAYED: Final = Metric("pgbus_queue_delayed", "Jobs of a queue that wait for their time.", QUEUE, bounded=True)
+READY: Final = Metric("pgbus_queue_ready", "Jobs in the queue that a worker can claim now.", QUEUE, bounded=True)
+RUNNING: Final = Metric("pgbus_queue_running", "Jobs in the queue that a worker has claimed.", QUEUE, bounded=True)
+DELAYED: Final = Metric("pgbus_queue_delayed", "Jobs in the queue that are scheduled to run later.", QUEUE, bounded=True)
 RETRYING: Final = Metric(
-    "pgbus_queue_retrying", "Delayed jobs of a queue that failed and wait for their next attempt.", QUEUE, bounded=True
+    "pgbus_queue_retrying", "Delayed jobs in the queue that failed and wait for their next attempt.", QUEUE, bounded=True
 )
 DUE: Final = Metric(
     "pgbus_queue_due",
-    "Delayed jobs of a queue whose time has come; workers move them within a second.",
+    "Delayed jobs in the queue that are due but not ready yet. Workers make them ready within a second.",
     QUEUE,
     bounded=True,
 )
-DEAD: Final = Metric("pgbus_queue_dead_letters", "Dead letters of a queue.", QUEUE, bounded=True)
+DEAD: Final = Metric("pgbus_queue_dead_letters", "Jobs in the queue that failed permanently.", QUEUE, bounded=True)
 OLDEST_READY: Final = Metric(
     "pgbus_queue_oldest_claimable_age_seconds",
-    "How long the oldest ready job of a queue has been ready; 0 if there is none. One that was delayed counts from then on.",
+    "How long the oldest ready job in the queue has been ready, not counting any delay; 0 if there is none.",
     QUEUE,
 )
 OLDEST_DUE: Final = Metric(
     "pgbus_queue_oldest_due_age_seconds",
-    "How long the first delayed job of a queue is due and not moved; 0 if none is.",
+    "How long the most overdue delayed job in the queue has been due without becoming ready; 0 if there is " "none.",
     QUEUE,
 )
-PAUSED: Final = Metric("pgbus_queue_paused", "Whether nothing is claimed from a queue.", QUEUE)
+PAUSED: Final = Metric("pgbus_queue_paused", "1 if the queue is paused, otherwise 0.", QUEUE)
 
 NONE: Final = Delays(due=Count(0), retrying=Count(0))
 
 
 def read(readings: Readings) -> None:
-    """Read the queues, in the order of their names."""
+    """Read the metrics of queues in name order, up to the series limit."""
     listed = stats.queues()
     delays = stats.delays()
     for queue in readings.first(listed):

@@ -1,4 +1,4 @@
-"""What ran, since the beginning: counted by the workers, read from the database, so that one scrape sees all of them."""
+"""Cumulative metrics for job runs. Workers write their counts to the database, so one scrape covers all workers."""
 
 from __future__ import annotations
 
@@ -15,19 +15,18 @@ OUTCOMES: Final = ("succeeded", "failed", "dead", "snoozed", "superseded", "hand
 
 RUNS: Final = Metric(
     "pgbus_runs_total",
-    "Runs of a task, or of a handler of events, by what they came to: succeeded, failed (tried again), dead (the last "
-    "attempt), snoozed, superseded (lost its lease), handed_back (the process stopped).",
+    "Runs of tasks and event handlers by outcome: succeeded, failed (will be retried), dead (failed " "permanently), snoozed, superseded (lost its lease) or handed_back (requeued at shutdown).",
     (*TASK, "outcome"),
     Kind.COUNTER,
 )
-RUN_SECONDS: Final = Metric("pgbus_run_seconds", "How long runs took that came to something.", TASK, Kind.HISTOGRAM)
+RUN_SECONDS: Final = Metric("pgbus_run_seconds", "Duration of completed runs.", TASK, Kind.HISTOGRAM)
 WAIT_SECONDS: Final = Metric(
-    "pgbus_wait_seconds", "How long jobs stood in the line before these runs began.", TASK, Kind.HISTOGRAM
+    "pgbus_wait_seconds", "Time from when a job became ready until its run started.", TASK, Kind.HISTOGRAM
 )
 
 
 def read(readings: Readings) -> None:
-    """Read the busiest tasks."""
+    """Read the run counts and durations of the busiest tasks."""
     for alike in readings.first(_by_labels(stats.totals(2 * families.MOST_SERIES))):
         task, queue = alike[0].task, alike[0].queue
         for outcome in OUTCOMES:
@@ -44,7 +43,7 @@ def read(readings: Readings) -> None:
 
 
 def _by_labels(found: Iterable[Runs]) -> list[list[Runs]]:
-    """Return together what has the same labels: two samples of the same would spoil the whole scrape."""
+    """Group the rows by (task, queue), because two samples with the same labels would make the whole scrape invalid."""
     alike: dict[tuple[str, str], list[Runs]] = {}
     for runs in found:
         alike.setdefault((runs.task, runs.queue), []).append(runs)
@@ -52,8 +51,8 @@ def _by_labels(found: Iterable[Runs]) -> list[list[Runs]]:
 
 
 def _histogram(counts: Iterable[Sequence[int]], seconds: float) -> Histogram:
-    # Floats that a sweep adds up in another order may come out lower in their last digits: that would look as if counting
-    # had begun again.
+    # Round the sum. When maintenance merges rows, it adds the floats in a different order, which can lower the last
+    # digits. Prometheus would take that decrease for a counter reset.
     return Histogram(BOUNDS, [sum(bucket) for bucket in zip(*counts, strict=True)], round(seconds, 3))
 
 

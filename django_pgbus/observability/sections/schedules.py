@@ -18,7 +18,7 @@ COUNT: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the lateness and the counts."""
+    """Read the lateness of the most overdue schedule, and count the schedules in each state."""
     late = stats.late()
     readings.set(LATENESS, 0.0 if late is None else late.seconds)
     for state, count in stats.counts().items():

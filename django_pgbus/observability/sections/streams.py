@@ -1,4 +1,4 @@
-"""The streams and their groups."""
+"""Metrics for streams and their consumer groups."""
 
 from __future__ import annotations
 
@@ -11,31 +11,31 @@ from django_pgbus.streams.states import GroupState, StreamState
 STREAM: Final = ("stream",)
 GROUP: Final = ("stream", "group")
 
-HEAD: Final = Metric("pgbus_stream_head", "The last position of a stream that was handed out.", STREAM)
-ENTRIES: Final = Metric("pgbus_stream_entries", "Entries that a stream keeps, estimated.", STREAM)
-SIZE: Final = Metric("pgbus_stream_size_bytes", "Size of a stream's partitions with their indexes.", STREAM)
+HEAD: Final = Metric("pgbus_stream_head", "Highest position assigned in the stream.", STREAM)
+ENTRIES: Final = Metric("pgbus_stream_entries", "Estimated number of entries stored in the stream.", STREAM)
+SIZE: Final = Metric("pgbus_stream_size_bytes", "Size of the stream's partitions, including indexes.", STREAM)
 OLDEST: Final = Metric(
-    "pgbus_stream_oldest_entry_age_seconds", "Age of the oldest entry that a stream keeps; 0 if it is empty.", STREAM
+    "pgbus_stream_oldest_entry_age_seconds", "Age of the oldest entry stored in the stream; 0 if it is empty.", STREAM
 )
-LAG: Final = Metric("pgbus_stream_group_lag_entries", "Positions of the stream that a group is not done with.", GROUP)
+LAG: Final = Metric("pgbus_stream_group_lag_entries", "Number of stream positions that the consumer group has not finished.", GROUP)
 LAG_SECONDS: Final = Metric(
     "pgbus_stream_group_lag_seconds",
-    "Age of the oldest entry that a group is not done with; 0 if there is none.",
+    "Age of the oldest entry that the consumer group has not finished; 0 if there is none.",
     GROUP,
 )
-LEASES: Final = Metric("pgbus_stream_group_open_leases", "Ranges of a group that workers hold.", GROUP, bounded=True)
+LEASES: Final = Metric("pgbus_stream_group_open_leases", "Ranges of entries that the consumer group's workers have claimed.", GROUP, bounded=True)
 EXCEPTIONS: Final = Metric(
-    "pgbus_stream_group_exceptions", "Entries of a group that failed, or wait for one that did.", GROUP, bounded=True
+    "pgbus_stream_group_exceptions", "Entries that the consumer group will retry, or that wait for an earlier failed entry.", GROUP, bounded=True
 )
-DEAD: Final = Metric("pgbus_stream_group_dead_letters", "Dead letters of a group.", GROUP, bounded=True)
-PAUSED: Final = Metric("pgbus_stream_group_paused", "Whether nothing is claimed for a group.", GROUP)
+DEAD: Final = Metric("pgbus_stream_group_dead_letters", "Entries that the consumer group failed to handle and will not retry.", GROUP, bounded=True)
+PAUSED: Final = Metric("pgbus_stream_group_paused", "1 if the consumer group is paused, otherwise 0.", GROUP)
 REFUSING: Final = Metric(
-    "pgbus_stream_group_refusing", "Whether a group refuses to work, because its cursor belongs to another log.", GROUP
+    "pgbus_stream_group_refusing", "1 if the consumer group is halted because its cursor does not match the stream, otherwise 0.", GROUP
 )
 
 
 def read(readings: Readings) -> None:
-    """Read the first streams by name, and the first groups of each."""
+    """Read the metrics of streams and their groups in name order, up to the series limits."""
     found = stats.overview(stats.MOST_STREAMS + 1)
     shown, others = found[: stats.MOST_STREAMS], found[stats.MOST_STREAMS :]
     readings.left_out += len(others) + sum(stream.more_groups for stream in shown)

@@ -1,4 +1,4 @@
-"""The uniqueness keys; they are data of users, and never a label."""
+"""Metrics for uniqueness keys. Keys contain user data, so they are never used as labels."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The workers, and which queues they serve."""
+"""Metrics for worker processes and the queues they serve."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ HEALTH: Final = ("health",)
 
 WORKERS: Final = Metric(
     "pgbus_workers",
-    "Worker processes: beating, deaf (they only poll), draining (they stop), or silent (for a lease; known for an hour).",
+    "Worker processes by health: beating (healthy), deaf (polling only), draining (shutting down) or silent " "(no heartbeat for one lease; reported for an hour).",
     HEALTH,
 )
 THREADS: Final = Metric("pgbus_worker_threads", "Jobs that the worker processes can run at once.", HEALTH)
-BUSY: Final = Metric("pgbus_worker_busy_threads", "Jobs that the worker processes ran when they last beat.", HEALTH)
+BUSY: Final = Metric("pgbus_worker_busy_threads", "Jobs that the worker processes were running at their last heartbeat.", HEALTH)
 SUPERSEDED: Final = Metric(
-    "pgbus_worker_superseded_runs", "Runs that living workers have not ended although they lost their lease."
+    "pgbus_worker_superseded_runs", "Jobs that are still running on responsive workers although they have lost their lease."
 )
 SILENCE: Final = Metric(
     "pgbus_worker_longest_silence_seconds",
-    "How long ago the last beat of the quietest living worker was; 0 without any.",
+    "Longest time since the last heartbeat among responsive workers; 0 if there are none.",
 )
 DISPATCHER: Final = Metric(
     "pgbus_dispatcher_elected",
-    "Whether a worker is elected that does the sweeps; without one nothing is purged or repaired.",
+    "1 if a worker is elected to run maintenance, otherwise 0. Without one, nothing is purged or repaired.",
 )
-SERVING: Final = Metric("pgbus_queue_workers", "Worker processes that would claim from a queue now.", ("queue",))
+SERVING: Final = Metric("pgbus_queue_workers", "Worker processes that currently serve the queue.", ("queue",))
 
 
 def read(readings: Readings) -> None:
-    """Read the workers, and the queues that are known."""
+    """Read the metrics of the workers, and count the workers of each queue."""
     workers = stats.workers()
     for health in Health:
         those = [worker for worker in workers if worker.health is health]
@@ -50,7 +50,9 @@ def read(readings: Readings) -> None:
 
 
 def _alike(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:
-    """Return one of those that take jobs of the same queues, and how many they are: most were started alike."""
+    """
+    Group the active workers by their `--queues` value. Return (one worker, group size), so each value is matched once.
+    """
     found: dict[str, list[WorkerStats]] = {}
     for worker in workers:
         if worker.takes_jobs:

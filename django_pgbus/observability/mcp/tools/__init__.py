@@ -1,4 +1,4 @@
-"""What may be asked, by name, in the order in which it is offered."""
+"""All MCP tools by name, in the order in which the server lists them."""
 
 from __future__ import annotations
 

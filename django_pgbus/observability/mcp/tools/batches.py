@@ -1,4 +1,4 @@
-"""The batches: how far each is."""
+"""The MCP tool that reports the progress of batches."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from django_pgbus.queues.stats import Count
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Batch:
     """
-    One batch: so many members, of which so many have ended. `key` is the uniqueness key that it holds until it is finished.
+    One batch and the counts of its member jobs. `key` is the uniqueness key that the batch holds until it finishes.
 
-    `places` says where the members are that have not ended; it is told of a batch that was asked for by its id.
+    `places` counts the unfinished jobs by state. It is set only if the batch was requested by id.
     """
 
     id: int
@@ -38,20 +38,22 @@ class Batch:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Batches:
-    """Batches, those with the highest id first. `next` is what to give as `before` to go on; null at the end."""
+    """Batches, highest id first. Pass `next` as `before` for the next page; `next` is null on the last page."""
 
     batches: list[Batch]
     next: int | None
 
 
 def pgbus_batches(
-    id: Annotated[int | str | None, Field(description="The id of one batch; null: the newest.")] = None,
+    id: Annotated[int | str | None, Field(description="The id of one batch. Null lists the newest batches.")] = None,
     before: inputs.Before = None,
     limit: inputs.Limit = 20,
 ) -> Batches:
-    """Tell how far batches are: members, succeeded, failed, outstanding; of one batch also where its members are."""
+    """
+    List batches with their total, succeeded, failed and outstanding jobs. With `id`, add the states of unfinished jobs.
+    """
     if id is not None:
-        return _one(inputs.known_id(id, "batch"))
+        return _one(inputs.known_id(id, "batch id"))
     found = stats.newest(inputs.before_of(before), limit + 1)
     standing = stats.standing(one.id for one in found[:limit])
     return Batches(
@@ -64,7 +66,7 @@ def _one(id: int) -> Batches:
     found = [one for one in stats.newest(min(id + 1, 2**63 - 1), 1) if one.id == id]
     standing = stats.standing([id])
     if not found or id not in standing:
-        raise Refused("There is no batch of this id: there never was, or it has finished and is not kept any longer.")
+        raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
     return Batches(batches=[_batch(found[0], standing[id], stats.places(id))], next=None)
 
 

@@ -1,4 +1,4 @@
-"""The event bus: copies of events and how they stand, who is subscribed, what met nobody."""
+"""The MCP tools for the event bus: the jobs that deliver events, subscriptions, and topics without a handler."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ MOST_TOPICS: Final = 20
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventCopy:
-    """One handler's copy of an event: a job of its own, to be asked for by `job`; how it stands, and why."""
+    """The job that delivers an event to one handler. Pass `job` to pgbus_job or pgbus_why for details."""
 
     job: int
     event_id: UUID
@@ -55,7 +55,12 @@ class EventCopy:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
-    """An idempotent handler's claim on the event: `running`, `silent` since, or `completed`, and by which job."""
+    """
+    A record that stops an idempotent handler from handling an event twice. `job` is the job that made the claim.
+
+    `state` is `running`, `silent` (the worker is unresponsive) or `completed`. `until` is when the claim's lease
+    expires.
+    """
 
     handler: str
     job: int
@@ -65,7 +70,7 @@ class Claim:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Subscription:
-    """A handler and a pattern of topics that it gets; `served` says whether a running worker works on its queue."""
+    """A handler's subscription to a topic pattern. `served` is true if a running worker serves the handler's queue."""
 
     pattern: str
     handler: str
@@ -76,7 +81,9 @@ class Subscription:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unrouted:
-    """A topic that was published and met no handler, how often and when last."""
+    """
+    A topic that was published while no handler was subscribed to it, with the number of events and the latest time.
+    """
 
     topic: str
     number: Count
@@ -85,7 +92,9 @@ class Unrouted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Events:
-    """How many copies are where, the copies that were asked for, who is subscribed, and what met nobody."""
+    """
+    Event jobs (`copies`, one per event and handler) and their counts, subscriptions, and topics without a handler.
+    """
 
     counts: Counts
     copies: list[EventCopy]
@@ -95,7 +104,9 @@ class Events:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """One event: the copies of all its handlers, their claims, and what was published (redacted unless asked for)."""
+    """
+    One event: its job for each handler (`copies`), their idempotency claims, and its payload (redacted by default).
+    """
 
     event_id: UUID
     topic: str
@@ -107,13 +118,15 @@ class Event:
 
 
 def pgbus_events(
-    where: Annotated[Where, Field(description="Which copies: not handled yet, given up, or done.")] = "pending",
+    where: Annotated[Where, Field(description="Which event jobs to list: not yet handled, failed permanently, or finished.")] = "pending",
     text: Annotated[
-        inputs.Text, Field(description="Part of a topic or handler; a whole topic also finds who would get it.")
+        inputs.Text, Field(description="Filter by part of a topic or handler path. A full topic also finds the subscriptions that match it.")
     ] = "",
     limit: inputs.Limit = 50,
 ) -> Events:
-    """Tell the event bus: handlers' copies of events and how they stand, subscriptions, and topics that met no handler."""
+    """
+    List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler.
+    """
     situation = job_status.situation()
     unrouted = claim_stats.unrouted(text, MOST_TOPICS)
     return Events(
@@ -137,17 +150,18 @@ def pgbus_events(
 
 
 def pgbus_event(
-    id: Annotated[inputs.Text, Field(description="The id of an event, as in its log lines.", min_length=1)],
+    id: Annotated[inputs.Text, Field(description="The event id (a UUID), as shown in the logs.", min_length=1)],
     *,
     include_payload: inputs.IncludePayload = False,
 ) -> Event:
-    """Tell one event: what became of each handler's copy of it, who has claimed it, and what was published (redacted)."""
+    """
+    Describe one event: the status of each handler's job, the idempotency claims, and the payload (redacted by default).
+    """
     event = inputs.event_id(id)
     copies = stats.copies(event)
     if not copies:
         raise Refused(
-            "There is no copy of an event of this id: nobody was subscribed to its topic, or all have ended and are not "
-            "kept any longer."
+            "There are no jobs for this event id. Either no handler was subscribed to the event's topic, or " "its jobs have finished and were deleted."
         )
     return Event(
         event_id=event,
@@ -170,9 +184,9 @@ def pgbus_event(
 
 def _payload(copies: Sequence[Copy], *, tell: bool) -> str:
     """
-    Return what was published, masked as the strictest of its handlers wants it.
+    Return an event's payload, masking every key that any of its handlers declares as sensitive.
 
-    Each handler declares for itself what is sensitive; what one of them hides is not told through another.
+    Otherwise a value that one handler hides could be read through another handler's copy of the event.
     """
     if not tell:
         return payloads.REDACTED
@@ -192,7 +206,7 @@ def _copies(copies: Sequence[Copy], situation: Situation) -> list[EventCopy]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Row:
-    """A copy, as `standing` asks for any job."""
+    """Adapts an event job to the attributes that `describe_status()` reads from a job."""
 
     state: str
     queue: str

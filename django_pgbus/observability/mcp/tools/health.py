@@ -1,4 +1,4 @@
-"""Whether everything works."""
+"""The MCP tool that reports the overall health of pgbus."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from django_pgbus.worker.stats import Health as WorkerHealth
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Health:
-    """The verdict, why it is not OK, and the numbers it was made of; what could not be looked at is null."""
+    """
+    The overall status, the reasons if it is not OK, and the underlying numbers. A number that could not be read is
+    null.
+    """
 
     status: Status
     reasons: list[str]
@@ -33,9 +36,10 @@ class Health:
 
 def pgbus_health() -> Health:
     """
-    Say whether everything works: OK, DEGRADED or STALLED, with the reasons in words.
+    Report the overall health as OK, DEGRADED or STALLED, with the reasons.
 
-    STALLED: work waits and nobody can be expected to do it. DEGRADED: it is done, but something needs a person.
+    STALLED means that work is waiting and no worker can be expected to do it. DEGRADED means that work is being done,
+    but something needs an operator's attention.
     """
     found = verdict()
     totals, workers = found.totals, found.workers

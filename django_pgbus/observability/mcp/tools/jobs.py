@@ -1,4 +1,4 @@
-"""Jobs: lists of them in any state, one of them wherever it is, and those that gave up."""
+"""The MCP tools that list jobs and dead letters, and describe a single job."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.stats import Page
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
-Queue = Annotated[inputs.Text, Field(description="The name of one queue; empty: all.")]
-Part = Annotated[inputs.Text, Field(description="Part of a task's path or of an event's topic; empty: all.")]
+Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty for all.")]
+Part = Annotated[inputs.Text, Field(description="Only jobs whose task path or event topic contains this string. Empty for all.")]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listed:
     """
-    One job of a list. `standing` says in words how it stands, `reason` why.
+    One job in a list. `standing` is a short status, and `reason` explains it.
 
-    `since` is when it came to stand so (in line, running, parked, finished, dead). `exception` is the class of its last
-    recorded error, `key` what a parked one waits for. A handler's copy of an event has the event's id and topic.
+    `since` is when the job entered its current state. `exception` is the class of its last recorded error. `key` is the
+    key that a parked job waits for. `event_id` and `topic` are set if the job delivers an event to a handler.
     """
 
     id: int
@@ -55,9 +55,9 @@ class Listed:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Jobs:
     """
-    Jobs, those with the highest id first. `next` is what to give as `before` to go on; null at the end.
+    Jobs, highest id first. Pass `next` as `before` for the next page; `next` is null on the last page.
 
-    A page may hold fewer than `limit`, or none, though there are more: it ends where it has looked far enough.
+    Each call scans a limited number of rows, so a page can be short or empty even though more jobs match.
     """
 
     jobs: list[Listed]
@@ -67,11 +67,12 @@ class Jobs:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
     """
-    One job, wherever it is.
+    One job in any state. `standing` is a short status, and `reason` explains it.
 
-    `payload` is the arguments of a task, or the payload and headers of an event, as JSON text; it, `result` and the
-    tracebacks are redacted unless they were asked for and the server allows it: `redaction` says which. `max_attempts` is
-    null where this process cannot import the code at `task`. Keys and limit are those it was enqueued with.
+    `payload` is a JSON string with a task's arguments, or an event's payload and headers. `payload`, `result` and the
+    tracebacks are redacted unless the caller asked for them and the server allows it; `redaction` explains why.
+    `max_attempts` is null if this process cannot import `task`. `in_line_since` is when the job entered its queue. The
+    keys and `limit` are those that the job was enqueued with.
     """
 
     id: int
@@ -106,13 +107,13 @@ class Job:
 
 
 def pgbus_jobs(
-    state: Annotated[State, Field(description="Where to look.")] = "any",
+    state: Annotated[State, Field(description="Only jobs in this state.")] = "any",
     queue: Queue = "",
     text: Part = "",
     before: inputs.Before = None,
     limit: inputs.Limit = 50,
 ) -> Jobs:
-    """List jobs in one state or in all, the newest first, with how each stands and why; without what they carry."""
+    """List jobs, newest first, each with its status and the reason for it. Payloads are not included."""
     states = list(stats.STATES) if state == "any" else [state]
     return _listed(stats.page(states, queue=queue, text=text, before=inputs.before_of(before), most=limit))
 
@@ -120,12 +121,14 @@ def pgbus_jobs(
 def pgbus_dead_letters(
     queue: Queue = "", text: Part = "", before: inputs.Before = None, limit: inputs.Limit = 50
 ) -> Jobs:
-    """List jobs that gave up, the newest first: why, after how many attempts, and the class of the last error."""
+    """
+    List dead letters (jobs that failed permanently), newest first, with the reason, attempts and last error class.
+    """
     return _listed(stats.page(["dead"], queue=queue, text=text, before=inputs.before_of(before), most=limit))
 
 
 def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) -> Job:
-    """Tell one job, wherever it is: how it stands, its times, its attempts and errors, what it carries (redacted)."""
+    """Describe one job in any state: its status, timestamps, attempts, errors and payload (redacted by default)."""
     job = found(id)
     code = payloads.code_of(job)
     situation = job_status.situation()
@@ -167,18 +170,17 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
 
 
 def found(given: Any) -> stats.JobDetails:
-    """Return a job; refuses an id under which there is none."""
+    """Return the job with this id, with masked key names. Raise `Refused` if there is no such job."""
     job = stats.job(inputs.known_id(given))
     if job is None:
         raise Refused(
-            "There is no job of this id: none was ever committed under it, or it has ended and is not kept any longer "
-            "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
+            "There is no job with this id. Either it was never committed, or it has finished and was deleted " "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
         )
     return key_names.masked_jobs([job])[0]
 
 
 def worker_name(job: Any, situation: Situation) -> str:
-    """Return the name of the worker that has a job or had it, or its id once it is forgotten."""
+    """Return the name of the worker that runs or ran a job, or the worker's id if its row has been deleted."""
     return formatting.name(situation.name_of(job.worker)) if job.worker and job.state != "ready" else ""
 
 

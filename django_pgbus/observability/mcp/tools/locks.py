@@ -1,4 +1,4 @@
-"""Who holds what: uniqueness keys, and slots of limited keys."""
+"""The MCP tools that show which jobs hold uniqueness keys and concurrency slots."""
 
 from __future__ import annotations
 
@@ -19,25 +19,25 @@ from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.stats import LockStats
 
-Key = Annotated[inputs.Text, Field(description="One key, as it was chosen or as it is stored; empty: all.")]
+Key = Annotated[inputs.Text, Field(description="Only this key, in its original or its stored form. Empty for all.")]
 PLACES = {
-    "line": "in line",
+    "line": "queued",
     "running": "running",
     "delayed": "delayed",
     "parked": "parked",
     "batch": "a batch that is not finished",
-    "": "nowhere: a sweep frees the key within a minute",
+    "": "missing; a worker frees the key within a minute",
 }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lock:
     """
-    One uniqueness key that is held. `stored_key` is the key as the table has it, which differs where it is a hash.
+    One uniqueness key that is held.
 
-    For a key that contains a sensitive argument it is a reference, which the `key` parameter accepts.
-
-    `holder` is the id of a job, or of a batch if `holder_kind` says so; `waiting` jobs are parked for the key.
+    `stored_key` is the form stored in the database, which may be a hash. If the key contains a sensitive argument,
+    `stored_key` is an opaque reference that you can pass as the `key` argument. `holder` is the id of a job or a batch,
+    depending on `holder_kind`, and `holder_is` is its state. `waiting` counts the jobs that are parked for the key.
     """
 
     key: str
@@ -54,7 +54,7 @@ class Lock:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Locks:
-    """Uniqueness keys, those held longest first, and how many there are."""
+    """The uniqueness keys that are held, longest first, and their total number."""
 
     total: Count
     locks: list[Lock]
@@ -62,7 +62,12 @@ class Locks:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holder:
-    """A job that holds a slot; its lease is beating (it runs), waiting (in line or delayed: it needs none) or silent."""
+    """
+    A job that holds a concurrency slot.
+
+    `lease` is `beating` if the job is running, `waiting` if it is queued or delayed, and `silent` if its worker is
+    unresponsive.
+    """
 
     job: int
     lease: LeaseOf
@@ -71,11 +76,12 @@ class Holder:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitedKey:
     """
-    One key that is limited: `value` slots of `limit` are held (`limit` is null where nothing is stored of it any more).
+    One key with a concurrency limit. `value` of its `limit` slots are held. `limit` is null if it is no longer stored.
 
-    The holders by their lease: so many `beating` until, `waiting`, and `silent` since. `parked` jobs wait for a slot, of
-    which `not_due` wait for their time first; `oldest_wait_seconds` is of those that are due. `locked_by` is the database
-    session whose open transaction keeps everybody from being let in.
+    `beating` counts the slot holders that are running, `waiting` those that are queued or delayed, and `silent` those
+    whose worker is unresponsive. `parked` counts the jobs that wait for a slot; `not_due` of them are not due yet.
+    `oldest_wait_seconds` is the longest wait among the due jobs. `locked_by` names the database session, if any, whose
+    open transaction keeps parked jobs from starting.
     """
 
     key: str
@@ -97,7 +103,7 @@ class LimitedKey:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Concurrency:
-    """The numbers of all limited keys together, and the busiest keys: most parked first, then most slots held."""
+    """Totals for all concurrency keys, and the busiest keys, ordered by parked jobs and then by slots held."""
 
     parked_total: Count
     oldest_parked_seconds: float | None
@@ -108,7 +114,7 @@ class Concurrency:
 
 
 def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
-    """Tell which uniqueness keys are held, by which job or batch, since when, and how many jobs wait for each."""
+    """List the uniqueness keys that are held: by which job or batch, since when, and how many jobs wait for each."""
     found = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(key), limit))
     waiting = concurrency_stats.waiting_for([lock.key for lock in found])
     return Locks(
@@ -118,9 +124,10 @@ def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
 
 def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     """
-    Tell the limits: slots held, keys at their limit, what is parked and for how long.
+    Report on concurrency limits: slots held, keys at their limit, and how many jobs are parked (waiting for a slot).
 
-    And each busy key: its value and limit, its holders and whether they beat, how many wait and the oldest wait.
+    For each busy key, include its limit, the jobs that hold its slots and their state, and the number and age of
+    waiting jobs.
     """
     totals = concurrency_stats.totals()
     if key := secret_keys.resolve(key):
@@ -139,7 +146,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
 
 
 def lock_of(lock: LockStats, waiting: Count) -> Lock:
-    """Return a uniqueness key as it is told."""
+    """Convert the statistics of a uniqueness key to its MCP response."""
     return Lock(
         key=formatting.name(lock.name or lock.key),
         stored_key=secret_keys.reference(lock.key, lock.name),
@@ -155,7 +162,7 @@ def lock_of(lock: LockStats, waiting: Count) -> Lock:
 
 
 def limited_key(key: KeyStats) -> LimitedKey:
-    """Return a limited key as it is told."""
+    """Convert the statistics of a concurrency key to its MCP response."""
     return LimitedKey(
         key=formatting.name(key.name or key.key),
         stored_key=secret_keys.reference(key.key, key.name),
@@ -176,7 +183,7 @@ def limited_key(key: KeyStats) -> LimitedKey:
 
 
 def locked_by(key: KeyStats) -> str:
-    """Return whose open transaction keeps everybody from being let in, or nothing."""
+    """Describe the database session that has locked this key, or return an empty string if there is none."""
     if (session := key.backend) is None:
         return ""
     application = f" ({formatting.name(session.application)})" if session.application else ""

@@ -1,4 +1,4 @@
-"""The queues: what stands in each, and who serves it."""
+"""The MCP tools that show each queue's job counts and workers."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ class Queue:
     """
     One queue.
 
-    `oldest_ready_seconds` is how long its first ready job has waited; `next_due_seconds` is when the next
-    delayed one is due, negative if it is overdue. `workers` would claim from it now.
+    `oldest_ready_seconds` is how long its oldest ready job has waited. `next_due_seconds` is the time until the next
+    delayed job is due, negative if it is overdue. `workers` lists the workers that currently serve the queue.
     """
 
     name: str
@@ -41,29 +41,29 @@ class Queue:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Queues:
-    """Queues by name; `more` says that there are others."""
+    """Queues, ordered by name. `more` is true if the list was truncated."""
 
     queues: list[Queue]
     more: bool
 
 
 def pgbus_queues(
-    text: Annotated[inputs.Text, Field(description="Part of the name; empty: all.")] = "", limit: inputs.Limit = 50
+    text: Annotated[inputs.Text, Field(description="Only queues whose name contains this string. Empty for all.")] = "", limit: inputs.Limit = 50
 ) -> Queues:
-    """Tell every queue: how many jobs are ready, running, delayed and dead, how long the first waits, who serves it."""
+    """List queues with their numbers of ready, running, delayed and dead jobs, their longest wait and their workers."""
     found = [queue for queue in stats.queues() if text.lower() in queue.name.lower()]
     workers = worker_stats.workers()
     return Queues(queues=[_queue(queue, workers) for queue in found[:limit]], more=len(found) > limit)
 
 
 def pgbus_queue(
-    name: Annotated[inputs.Text, Field(description="Its name. Queues of events begin with @.", min_length=1)],
+    name: Annotated[inputs.Text, Field(description="The queue name. Names of event queues begin with @.", min_length=1)],
 ) -> Queue:
-    """Tell one queue: what stands in it, whether it is paused and by whom, and which workers serve it."""
+    """Describe one queue: its job counts, whether it is paused and by whom, and which workers serve it."""
     found = next((queue for queue in stats.queues() if queue.name == name), None)
     if found is None:
         raise Refused(
-            "There is no queue of this name: nothing was ever enqueued there. pgbus_queues lists those there are."
+            "There is no queue with this name: no job was ever enqueued to it. Use pgbus_queues to list the " "queues."
         )
     return _queue(found, worker_stats.workers())
 

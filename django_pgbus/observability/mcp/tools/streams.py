@@ -1,4 +1,4 @@
-"""The streams: how long each log is, how far its groups are, and what holds them."""
+"""The MCP tools that describe streams, the lag of their consumer groups, and what blocks each group."""
 
 from __future__ import annotations
 
@@ -18,16 +18,17 @@ from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import Failed, GroupState, LeaseState, StreamState
 from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 
-MOST_OF_EACH: Final = 20  # leases and failed entries of one stream
+MOST_OF_EACH: Final = 20  # leases, and failed entries, returned for one stream
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
     """
-    One consumer group. It is done with entries up to `committed`, has claimed those up to `claimed`.
+    One consumer group. It has finished the entries up to position `committed` and claimed those up to `claimed`.
 
-    `lag` counts positions to the head of the log; `lag_seconds` is the age of the oldest entry that is not done with.
-    `holds` says what keeps it from going on, the lowest first; `followed` whether a running worker was started for it.
+    `standing` is the group's status. `lag` is the number of positions between `committed` and the stream's head, and
+    `lag_seconds` is the age of the oldest unfinished entry. `holds` lists what blocks the group, lowest position first.
+    `followed` is true if a running worker consumes for this group.
     """
 
     name: str
@@ -53,7 +54,8 @@ class Stream:
     """
     One stream.
 
-    `head` is the last position that was handed out, `oldest` the first that is kept; `entries` is an estimate.
+    `head` is the highest position assigned so far, and `oldest` the lowest position still stored. `entries` is an
+    estimate.
     """
 
     name: str
@@ -70,7 +72,7 @@ class Stream:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Streams:
-    """Streams by name; `more` says that there are others."""
+    """Streams, ordered by name. `more` is true if the list was truncated."""
 
     streams: list[Stream]
     more: bool
@@ -78,7 +80,10 @@ class Streams:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Range:
-    """A range of positions, after `low` to `high`, that a worker has claimed; anybody may take a lapsed one."""
+    """
+    The positions above `low` up to `high`, claimed by a worker. If `lapsed`, the lease expired and any worker may claim
+    them.
+    """
 
     group: str
     low: int
@@ -92,9 +97,10 @@ class Range:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailedEntry:
     """
-    An entry that failed, or waits for an earlier one of its key: `ready`, `running` or `dead`.
+    A stream entry that failed, or that waits for an earlier failed entry with the same key.
 
-    `payload` and `traceback` are redacted unless they were asked for and the server allows it.
+    `status` is `ready`, `running` or `dead`. `payload` and `traceback` are redacted unless the caller asked for them
+    and the server allows it.
     """
 
     id: int
@@ -112,7 +118,11 @@ class FailedEntry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamDetails:
-    """One stream with its open ranges, its failed entries (dead ones first), and for whom old entries are kept."""
+    """
+    One stream with its claimed ranges and its failed entries (dead letters first).
+
+    `kept_for` names the groups that keep old entries from being deleted. `redaction` explains why payloads are hidden.
+    """
 
     stream: Stream
     leases: list[Range]
@@ -122,10 +132,10 @@ class StreamDetails:
 
 
 def pgbus_streams(
-    text: Annotated[inputs.Text, Field(description="Part of a name; empty: all.")] = "",
-    limit: Annotated[int, Field(ge=1, le=stats.MOST_STREAMS, description="How many at most.")] = 20,
+    text: Annotated[inputs.Text, Field(description="Only streams whose name contains this string. Empty for all.")] = "",
+    limit: Annotated[int, Field(ge=1, le=stats.MOST_STREAMS, description="The maximum number of results.")] = 20,
 ) -> Streams:
-    """Tell the streams: head, entries and age of each log, and of each consumer group how far it lags and what holds it."""
+    """List streams with their head position, size and age, and for each consumer group its lag and what blocks it."""
     found = stats.overview(min(limit + 1, stats.MOST_STREAMS), text)
     situation = job_status.situation()
     return Streams(streams=[_stream(stream, situation) for stream in found[:limit]], more=len(found) > limit)
@@ -136,10 +146,12 @@ def pgbus_stream(
     *,
     include_payload: inputs.IncludePayload = False,
 ) -> StreamDetails:
-    """Tell one stream: its groups, open ranges, failed entries, what holds each group, and what keeps old entries."""
+    """
+    Describe one stream: its consumer groups, claimed ranges, failed entries, and what blocks a group or retention.
+    """
     stream = stats.named(name)
     if stream is None:
-        raise Refused("There is no stream of this name. pgbus_streams lists those there are.")
+        raise Refused("There is no stream with this name. Use pgbus_streams to list the streams.")
     situation = job_status.situation()
     names = {group.id: group for group in stream.groups}
     tell = payloads.may_tell(include_payload)
@@ -150,8 +162,7 @@ def pgbus_stream(
             _failed(stream, failed, names[failed.group], tell=tell) for failed in stats.exceptions(names, MOST_OF_EACH)
         ],
         kept_for=[
-            f"Group {formatting.name(pin.group)} has not handled entries past their age: {pin.partitions:,} partitions with "
-            f"about {pin.entries:,} entries are kept for it."
+            f"Group {formatting.name(pin.group)} has not handled entries that are past their retention: " f"{pin.partitions:,} partitions with about {pin.entries:,} entries are kept for it."
             for pin in stats.pins(stream, stats.partitions(stream))
         ],
         redaction=payloads.why_redacted(include_payload),

@@ -1,4 +1,4 @@
-"""What ran, how long it took and how long it had waited."""
+"""The MCP tool that reports how many jobs ran, how long they took and how long they waited."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ Order = Literal["run_seconds", "slowest", "failures", "number"]
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ran:
     """
-    What came of runs; `task` and `queue` are empty where all are meant.
+    Statistics of job runs. `task` or `queue` is empty if the row covers all tasks or all queues.
 
-    `failed` are attempts that are tried again, `dead` those that were the last; `failure_rate` is both of all, 0 to 1.
-    Waits last from standing in line to the start of the run.
+    `failed` counts failed attempts that will be retried, and `dead` counts final failures. `failure_rate` is the share
+    of both among all runs, from 0 to 1. Wait times are measured from when a job became ready until its run started.
     """
 
     task: str
@@ -45,7 +45,7 @@ class Ran:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """What came of runs from `at` for one step of the window."""
+    """Run counts and 95th percentile times for the interval that starts at `at`."""
 
     at: datetime
     succeeded: int
@@ -57,7 +57,10 @@ class Step:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Throughput:
-    """All runs of the window together, its tasks or queues as asked for, and the window step by step, oldest first."""
+    """
+    Run statistics for the time window: `overall`, per task or queue in `rows`, and over time in `series` (oldest
+    first).
+    """
 
     overall: Ran
     runs_per_second: float
@@ -67,19 +70,20 @@ class Throughput:
 
 
 def pgbus_throughput(
-    window: Annotated[Literal["1h", "24h", "7d"], Field(description="How far back.")] = "1h",
-    of: Annotated[Of, Field(description="Whether the rows are tasks or queues.")] = "tasks",
+    window: Annotated[Literal["1h", "24h", "7d"], Field(description="The time window, ending now.")] = "1h",
+    of: Annotated[Of, Field(description="Whether to group the rows by task or by queue.")] = "tasks",
     order: Annotated[
-        Order, Field(description="Of tasks, what comes first: time taken, 95th percentile, failures or runs.")
+        Order, Field(description="Sort tasks by total run time, 95th percentile run time, failures or number of runs.")
     ] = "run_seconds",
-    task: Annotated[inputs.Text, Field(description="The path of one task, for the series; empty: all.")] = "",
-    queue: Annotated[inputs.Text, Field(description="The name of one queue, for the series; empty: all.")] = "",
+    task: Annotated[inputs.Text, Field(description="Limit the time series to this task path. Empty for all.")] = "",
+    queue: Annotated[inputs.Text, Field(description="Limit the time series to this queue. Empty for all.")] = "",
     limit: inputs.Limit = 20,
 ) -> Throughput:
     """
-    Tell what ran in the last hour, day or week: how many runs, failures, how long they took and had waited.
+    Report the runs of the last hour, day or week: their number, failures, run times and wait times.
 
-    By task or by queue, and step by step. Workers write their counts every few seconds: the last of them are not among it.
+    Results are given per task or queue, and as a time series. Workers write their counts every few seconds, so the most
+    recent runs may be missing.
     """
     span = Window(window)
     rows = stats.by_task(span, limit, order) if of == "tasks" else stats.by_queue(span, limit)

@@ -1,4 +1,4 @@
-"""Why a job waits, who is in its way, and what a person may press."""
+"""The `pgbus_why` tool, which explains why a job is waiting and which admin actions could help."""
 
 from __future__ import annotations
 
@@ -31,11 +31,12 @@ WAITS: Final = {"ready", "delayed", "parked"}
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Why:
     """
-    The answer in words, sentence by sentence, and what it is made of.
+    An explanation of a job's state. `answer` is a list of sentences, and the other fields are the facts behind them.
 
-    `ahead` is how many jobs go first: ready ones of its queue, or parked ones of its key. `next_attempt` of `max_attempts`
-    is the run that comes, or runs. `waits_for_key` or `waits_for_limit` is what a parked job waits for, with its holders;
-    `holds` are the keys that this job holds itself. `may_press` are decisions that a person may take in the admin.
+    `ahead` counts the jobs that go first: ready jobs in the same queue, or parked jobs with the same key.
+    `next_attempt` is the number of the current or upcoming attempt. `waits_for_key` and `waits_for_limit` describe the
+    uniqueness key or concurrency limit that a parked job waits for. `holds` lists the keys that this job holds.
+    `may_press` lists actions that an operator can take in the admin.
     """
 
     id: int
@@ -59,7 +60,7 @@ class Why:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Asked:
-    """A job, and what the answer about it is made of; each was asked for once."""
+    """A job and the related data that `pgbus_why` needs, each queried only once."""
 
     job: JobDetails
     code: Code
@@ -73,16 +74,17 @@ class Asked:
 
     @property
     def paused(self) -> bool:
-        """Return whether nothing is claimed from its queue."""
+        """Return whether the job's queue is paused."""
         return self.job.queue in self.now.pauses.queues
 
 
 def pgbus_why(id: inputs.Id) -> Why:
     """
-    Say why a job is waiting: in words, with who is in its way and what a person may press about it.
+    Explain why a job is waiting, what blocks it, and which admin actions could help.
 
-    A paused queue, no worker, its place in line, a time that has not come, a retry, a key or limit and who holds it, a
-    worker that fell silent, code that is not there. Of a job that has ended it says how.
+    Possible reasons include a paused queue, no worker, other jobs ahead of it, a future due time, a retry delay, a
+    uniqueness key or concurrency limit held by other jobs, an unresponsive worker, and code that cannot be imported.
+    For a finished job, report how it ended.
     """
     asked = _asked(found(id))
     job = asked.job
@@ -165,23 +167,22 @@ def _answer(asked: Asked) -> Iterator[str]:
         case _:
             yield from _ended(asked)
     if asked.holds and asked.job.state in {*WAITS, "running"}:
-        yield f"It holds {' and '.join(asked.holds)}."
+        yield f"The job holds {' and '.join(asked.holds)}."
     if asked.code.missing and asked.job.state in {*WAITS, "running"}:
         yield (
-            f"There is no {_what(asked.code)} at {formatting.name(asked.job.task)} in this process. Where the worker does not "
-            "have it either, each run fails with ImportError: it was renamed, removed, or is not deployed yet."
+            f"This process cannot import the {_what(asked.code)} {formatting.name(asked.job.task)}. It may have " "been renamed or removed, or is not deployed yet. If the worker cannot import it either, each " "attempt fails with ImportError."
         )
 
 
 def _in_line(asked: Asked) -> Iterator[str]:
     job, ahead = asked.job, asked.ahead
     if job.since is not None:
-        yield f"It has stood in line for {_for(job.since, job)}, since {formatting.told(job.since)}."
+        yield f"The job has been ready for {_for(job.since, job)}, since {formatting.told(job.since)}."
     if ahead is not None:
         yield (
-            f"Before it, {formatting.many(ahead, 'job')} of its queue will be taken."
+            f"Its queue has {formatting.many(ahead, 'job')} ahead of it."
             if ahead
-            else "It is the next of its queue."
+            else "The job is next in its queue."
         )
     yield _paused_by(asked)
     yield _attempt(asked)
@@ -190,10 +191,10 @@ def _in_line(asked: Asked) -> Iterator[str]:
 def _running(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.started_at is not None:
-        yield f"Its worker took it {_for(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
+        yield f"A worker claimed the job {_for(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
     if job.leased_until is not None:
         lapsed = job.leased_until < job.now
-        yield f"Its lease {'ended' if lapsed else 'lasts, unless it is renewed, until'} {formatting.told(job.leased_until)}."
+        yield (f"Its lease {'expired' if lapsed else 'expires, unless it is renewed,'} at " f"{formatting.told(job.leased_until)}.")
     yield _attempt(asked)
 
 
@@ -206,14 +207,14 @@ def _later(asked: Asked) -> Iterator[str]:
 def _parked(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.since is not None:
-        yield f"It has been parked for {_for(job.since, job)}, since {formatting.told(job.since)}."
+        yield f"The job has been parked for {_for(job.since, job)}, since {formatting.told(job.since)}."
     yield _due(job)
     if job.waits_for == "key":
         yield from _behind_lock(asked)
     else:
         yield from _behind_limit(asked)
     if asked.ahead:
-        yield f"Before it, {formatting.many(asked.ahead, 'parked job')} of this key will be let in."
+        yield f"This key has {formatting.many(asked.ahead, 'parked job')} ahead of it."
     yield _paused_by(asked)
     yield _attempt(asked)
 
@@ -221,7 +222,7 @@ def _parked(asked: Asked) -> Iterator[str]:
 def _behind_lock(asked: Asked) -> Iterator[str]:
     lock = asked.lock
     if lock is None:
-        yield f"Nobody holds the uniqueness key {_key(asked)} any more: it is let in by the next look, within a minute."
+        yield f"The uniqueness key {_key(asked)} is free now. A worker will queue the job within a minute."
         return
     held = f"for {formatting.age(lock.held_seconds)}"
     yield f"The uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}) {held}."
@@ -232,18 +233,17 @@ def _behind_limit(asked: Asked) -> Iterator[str]:
     if limit is None:
         return
     if not limit.value:
-        yield f"Nobody holds a slot of the key {limit.key}: it is let in by the next look, within a minute."
+        yield f"All slots of the key {limit.key} are free now. A worker will queue the job within a minute."
     else:
         most = "an unknown number" if limit.limit is None else str(limit.limit)
-        yield f"Of the key {limit.key} {limit.value} of {most} slots are held: {', '.join(_holders(limit))}."
+        yield f"The key {limit.key} has {limit.value} of {most} slots in use: {', '.join(_holders(limit))}."
     if limit.silent:
         since = f" since {formatting.told(limit.silent_since)}" if limit.silent_since else ""
         yield (
-            f"{formatting.many(limit.silent, 'holder')} fell silent{since}: the slot is taken back by itself once it has been "
-            "silent for as long as the limit allows, or at once by Release."
+            f"No heartbeat{since} from {formatting.many(limit.silent, 'slot holder')}. The slot is freed " "automatically after the timeout set for the limit, or immediately with the Release action."
         )
     if asked.held_by:
-        yield f"Nobody is let in before the transaction of {asked.held_by} ends."
+        yield f"No parked job of this key can start until the transaction of {asked.held_by} ends."
 
 
 def _holders(limit: LimitedKey) -> Iterator[str]:
@@ -257,30 +257,29 @@ def _dead(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.ended_at is not None:
         after = formatting.many(job.attempts, "attempt")
-        yield f"It died {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}, after {after}."
+        yield f"The job became a dead letter {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}, after {after}."
     errors = payloads.of_job(job, asked.code, tell=False).attempts
     if errors and errors[0].exception:
         yield f"Its last error was {errors[0].exception}."
     lock = asked.lock
     if lock is not None and (lock.holder != job.id or lock.holder_kind == "batch"):
         yield (
-            f"Its uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}): a redrive is "
-            "refused until that one has ended."
+            f"Its uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}). The " f"job cannot be redriven until that {lock.holder_kind} has ended."
         )
 
 
 def _ended(asked: Asked) -> Iterator[str]:
     job = asked.job
     if job.ended_at is not None:
-        yield f"It ended {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
+        yield f"The job ended {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
 
 
 def _due(job: JobDetails) -> str:
     if job.due_at is None:
         return ""
     left = (job.due_at - job.now).total_seconds()
-    when = f"in {formatting.age(left)}" if left > 0 else f"since {formatting.age(-left)}"
-    return f"It is due {when}, at {formatting.told(job.due_at)}."
+    when = f"is due in {formatting.age(left)}" if left > 0 else f"became due {formatting.age(-left)} ago"
+    return f"The job {when}, at {formatting.told(job.due_at)}."
 
 
 def _attempt(asked: Asked) -> str:
@@ -293,7 +292,7 @@ def _attempt(asked: Asked) -> str:
 
 
 def _next_attempt(job: JobDetails) -> int | None:
-    """Return which attempt comes next, or runs: the claim has counted that one already."""
+    """Return the number of the current or next attempt. A running job's attempt was counted when it was claimed."""
     if job.state == "running":
         return job.attempts
     return job.attempts + 1 if job.state in WAITS else None
@@ -316,10 +315,10 @@ def _for(since: datetime, job: JobDetails) -> str:
 
 
 def _what(code: Code) -> str:
-    return {"event": "handler of events", "entry of a stream": "consumer of the stream"}.get(code.kind, code.kind)
+    return {"event": "event handler", "entry of a stream": "stream consumer"}.get(code.kind, code.kind)
 
 
-# --- what may be pressed ------------------------------------------------------------------------------
+# --- suggested admin actions ------------------------------------------
 
 
 def _may_press(asked: Asked) -> Iterator[Press]:

@@ -1,4 +1,4 @@
-"""The worker processes."""
+"""The MCP tool that lists worker processes."""
 
 from __future__ import annotations
 
@@ -14,10 +14,12 @@ from django_pgbus.worker.stats import Health
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Worker:
     """
-    One worker process: `health` is `beating`, `deaf` (works, but hears no notifications), `draining` or `silent`.
+    One worker process.
 
-    `running` jobs of `threads`; `superseded` runs lost their lease since it started. `last_beat_seconds` is how long ago
-    it was heard of, `lease_seconds` after how long of silence it counts as dead.
+    `health` is `beating` (healthy), `deaf` (polling only, not receiving notifications), `draining` (shutting down) or
+    `silent` (unresponsive). `running` counts its current jobs and `threads` is its capacity. `superseded` counts its
+    runs that have lost their lease. `last_beat_seconds` is the age of its last heartbeat; the worker counts as
+    unresponsive when that exceeds `lease_seconds`.
     """
 
     id: UUID
@@ -40,14 +42,14 @@ class Worker:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Workers:
-    """Worker processes by name; `more` says that there are others."""
+    """Worker processes, ordered by name. `more` is true if the list was truncated."""
 
     workers: list[Worker]
     more: bool
 
 
 def pgbus_workers(limit: inputs.Limit = 50) -> Workers:
-    """Tell every worker process of the last hour: whether it beats, what it serves and follows, how busy it is."""
+    """List the worker processes seen in the last hour, with their health, queues, consumer groups and load."""
     found = stats.workers()
     return Workers(
         workers=[
