@@ -10,7 +10,7 @@ from django.http import HttpRequest
 
 from django_pgbus.conf import get_settings
 
-VIEW: Final = "pgbus.view_worker"  # Superusers have this permission implicitly.
+VIEW_PERMISSION: Final = "pgbus.view_worker"  # Superusers have this permission implicitly.
 
 
 class Access(Enum):
@@ -29,7 +29,7 @@ def access(request: HttpRequest) -> Access:
     user = getattr(request, "user", None)
     if user is None or not user.is_authenticated:
         return Access.UNKNOWN
-    return Access.GRANTED if user.is_active and user.is_staff and user.has_perm(VIEW) else Access.REFUSED
+    return Access.GRANTED if user.is_active and user.is_staff and user.has_perm(VIEW_PERMISSION) else Access.REFUSED
 
 
 def bearer(request: HttpRequest) -> str | None:
@@ -38,12 +38,12 @@ def bearer(request: HttpRequest) -> str | None:
     return token.strip() if scheme.lower() == "bearer" else None
 
 
-def is_token(given: str, wanted: str | None) -> bool:
+def is_token(given: str, expected: str | None) -> bool:
     """Compare a token with the configured one in constant time. If no token is configured, return False."""
-    if not wanted:
+    if not expected:
         return False
     try:
         sent = given.encode("latin-1")  # Django decodes headers as Latin-1, so this restores the bytes.
     except UnicodeEncodeError:
         return False
-    return secrets.compare_digest(sent, wanted.encode())
+    return secrets.compare_digest(sent, expected.encode())

@@ -1,8 +1,8 @@
 """
-The numbers for AppSignal, once a minute; needs the extra `appsignal`.
+Send the metrics to AppSignal once a minute. Requires the `appsignal` extra.
 
-Call `register()` in every process that runs AppSignal. The numbers are those of the whole database, so one of these
-processes is elected to send them: counters sent by two would be counted twice.
+Call `register()` in every process that runs AppSignal. The metrics cover the whole database, so one process is elected
+to send them. If two processes sent them, the counters would be doubled.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final
 from django.db import connections, transaction
 
 from django_pgbus.conf import database
-from django_pgbus.observability.families import Family, Kind, Metric
+from django_pgbus.observability.families import Family, Metric, MetricKind
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
 from django_pgbus.observability.sections import database as tables
 from django_pgbus.observability.sections import queues, workers
@@ -24,8 +24,9 @@ from django_pgbus.observability.sections.runs import RUNS
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
-NAME: Final = "pgbus"  # of the probe, and of the office
-TERM: Final = "150 seconds"  # AppSignal asks each minute: whoever misses two is followed by another
+NAME: Final = "pgbus"  # names both the AppSignal probe and the leader election
+# The probe runs once a minute. If the elected process misses two runs, another process takes over.
+TERM: Final = "150 seconds"
 FINISHED: Final = {"succeeded", "failed", "dead"}
 WORKING: Final = {Health.BEATING.value, Health.DEAF.value}
 
@@ -45,28 +46,29 @@ Counted = Mapping[tuple[Metric, tuple[str, ...]], float]
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """What a process remembers from one minute to the next: who it is; while it is elected, what it has sent, and when."""
+    """State kept between probe runs: this process's election id and, if elected, the last counter values."""
 
     id: uuid.UUID = field(default_factory=uuid.uuid4)
     counted: Counted | None = None
     at: float = 0.0
-    complete: frozenset[Metric] = frozenset()  # counters that it has read in full, even if they had no series yet
+    # Counters whose series have all been read before, including counters that had no series yet.
+    complete: frozenset[Metric] = frozenset()
 
 
 def register() -> None:
-    """Let AppSignal ask this process for the numbers each minute."""
+    """Register a probe that AppSignal runs in this process once a minute."""
     from appsignal import probes
 
     probes.register(NAME, probe)
 
 
 def probe(state: State | None) -> State:
-    """Send the numbers if this process is elected to; AppSignal keeps what is returned for the next minute."""
+    """Send the metrics if this process is elected. AppSignal passes the returned state to the next run."""
     state = state or State()
     try:
         return _send(scrape(), state) if _elected(state.id) else State(state.id)
     finally:
-        connections[database()].close()  # in a thread of AppSignal's, which nobody tidies
+        connections[database()].close()  # Django does not close connections in AppSignal's thread.
 
 
 def _elected(id: uuid.UUID) -> bool:
@@ -75,13 +77,15 @@ def _elected(id: uuid.UUID) -> bool:
 
 
 def _send(families: Sequence[Family], state: State) -> State:
-    """Send the gauges, and by how much the counters rose; return how far they are."""
+    """Send the gauges and the increase of each counter, and return the state for the next run."""
     from appsignal import increment_counter, set_gauge
 
     now, before = time.monotonic(), state.counted
-    of_kind = {kind: {one.metric: one.numbers() for one in families if one.metric.kind is kind} for kind in Kind}
-    gauges = of_kind[Kind.GAUGE]
-    counted = {(metric, labels): value for metric, found in of_kind[Kind.COUNTER].items() for labels, value in found}
+    of_kind = {kind: {one.metric: one.numbers() for one in families if one.metric.kind is kind} for kind in MetricKind}
+    gauges = of_kind[MetricKind.GAUGE]
+    counted = {
+        (metric, labels): value for metric, found in of_kind[MetricKind.COUNTER].items() for labels, value in found
+    }
     all_are_seen = not any(value for _, value in gauges[LEFT_OUT])
     rises = _rises(counted, before or {}, state.complete if all_are_seen else frozenset())
     for metric, samples in gauges.items():
@@ -94,19 +98,18 @@ def _send(families: Sequence[Family], state: State) -> State:
     if before is not None:
         finished = sum(rise for (metric, labels), rise in rises.items() if metric == RUNS and labels[-1] in FINISHED)
         set_gauge("pgbus_throughput_rate", finished / max(1.0, now - state.at), {})
-    complete = state.complete.union(of_kind[Kind.COUNTER]) if all_are_seen else frozenset()
-    return State(
-        state.id, {**(before or {}), **counted}, now, complete
-    )  # what could not be read now is sent with the next
+    complete = state.complete.union(of_kind[MetricKind.COUNTER]) if all_are_seen else frozenset()
+    # Keep the old values of counters that could not be read, so that the next run sends their increase.
+    return State(state.id, {**(before or {}), **counted}, now, complete)
 
 
 def _rises(counted: Counted, before: Counted, complete: frozenset[Metric]) -> Counted:
-    """Return by how much counters rose. A new series began at 0 if its metric was read in full before."""
+    """Return the increase of each counter. A new series counts from 0 if its metric was read completely before."""
     rises = {key: value - before.get(key, 0) for key, value in counted.items() if key in before or key[0] in complete}
     return {key: rise for key, rise in rises.items() if rise > 0}
 
 
-# --- what dashboards made for the Ruby gem ask for by other names -----------------------------------------
+# --- metric names that dashboards built for the pgbus Ruby gem expect ---------------------------------
 
 
 def _of_queues(gauges: Gauges) -> Iterator[Gauge]:
@@ -117,7 +120,7 @@ def _of_queues(gauges: Gauges) -> Iterator[Gauge]:
 
 
 def _sums(gauges: Gauges) -> Iterator[Gauge]:
-    """Yield sums over what could be read: a section that could not is not nothing."""
+    """Yield totals of the gauges. If a section could not be read, omit its totals instead of reporting 0."""
     if queues.DEPTH in gauges:
         yield "pgbus_total_queues", len(gauges[queues.DEPTH]), {}
     for name, metric in SUMS.items():

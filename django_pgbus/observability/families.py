@@ -12,10 +12,10 @@ from django_pgbus.queues.stats import Count
 
 T = TypeVar("T")
 
-MOST_SERIES: Final = 500  # the limit on queues, consumer groups or tasks in one section
+MAX_SERIES: Final = 500  # the limit on queues, consumer groups or tasks in one section
 
 
-class Kind(StrEnum):
+class MetricKind(StrEnum):
     """The type of a metric, as in Prometheus."""
 
     GAUGE = "gauge"  # goes up and down
@@ -30,15 +30,13 @@ class Metric:
     name: str
     help: str
     labels: tuple[str, ...] = ()
-    kind: Kind = Kind.GAUGE
+    kind: MetricKind = MetricKind.GAUGE
     bounded: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Histogram:
-    """
-    The count in each bucket (not cumulative) and the sum of all values. The last bucket is above the highest bound.
-    """
+    """The count in each bucket (not cumulative) and the sum of all values. The last bucket is above the highest bound."""
 
     bounds: Sequence[float]
     counts: Sequence[int]
@@ -87,7 +85,7 @@ class Readings:
     def first(self, found: Iterable[T]) -> list[T]:
         """Return the first `MAX_SERIES` items, and add the number of remaining items to `left_out`."""
         rest = iter(found)
-        shown = list(islice(rest, MOST_SERIES))
+        shown = list(islice(rest, MAX_SERIES))
         self.left_out += sum(1 for _ in rest)
         return shown
 

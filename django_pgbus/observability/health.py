@@ -1,8 +1,9 @@
 """
-Whether a web process may get requests.
+Check whether a web process is ready to receive requests.
 
-It may not while the database is away, or a standby, or lacks our migrations: whatever it enqueues would fail. That no worker
-is there is told, but no failure: jobs wait, and taking the web processes away too would make an outage of it.
+A process is not ready if the database is unreachable, is a standby or lacks pgbus migrations, because enqueueing would
+fail. Having no workers is only a warning: jobs can wait, whereas taking the web processes out of service would cause an
+outage.
 """
 
 from __future__ import annotations
@@ -23,14 +24,18 @@ from django_pgbus.postgres import Statement, is_connection_loss
 from django_pgbus.postgres.time_limit import time_limited
 from django_pgbus.worker import stats
 
-STATEMENT_TAKES: Final = 1_000  # milliseconds
+STATEMENT_TIMEOUT_MS: Final = 1_000
 
 SERVER = Statement(sql="SELECT pg_is_in_recovery() AS standby")
 
 
 @dataclass(slots=True)
 class Readiness:
-    """What was found. `reasons` are against getting requests, `warnings` are not; `workers` by their health."""
+    """
+    The result of the readiness check.
+
+    The check fails if there are any `reasons`; `warnings` do not affect it. `workers` counts the workers by health.
+    """
 
     reasons: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
@@ -38,37 +43,37 @@ class Readiness:
 
     @property
     def ok(self) -> bool:
-        """Return whether requests may come."""
+        """Return whether the process is ready for requests."""
         return not self.reasons
 
     def details(self) -> dict[str, Any]:
-        """Return what may be told to whoever may see it."""
+        """Return the full result, for clients that may read the metrics."""
         return {"ok": self.ok, "reasons": self.reasons, "warnings": self.warnings, "workers": self.workers}
 
 
 def readiness() -> Readiness:
     """
-    Return whether this process may get requests; each statement has a second.
+    Check whether this process is ready for requests. Each SQL statement is limited to one second.
 
-    A connection from before may have been ended by a failover: then a new one is tried before the database counts as away.
+    A failover may have closed an existing connection, so reconnect once before reporting the database as unreachable.
     """
     try:
         connection = connections[database()]
         is_old = connection.connection is not None and not connection.in_atomic_block
         try:
-            return _looked()
+            return _check()
         except Exception as error:
             if not is_old or not is_connection_loss(error):
                 raise
             connection.close()
-            return _looked()
-    except Exception as error:  # an answer in any case: whoever probes knows no tracebacks
+            return _check()
+    except Exception as error:  # A probe needs a status, not a traceback, whatever went wrong.
         return Readiness(reasons=[f"database away ({type(error).__name__})"])
 
 
-def _looked() -> Readiness:
+def _check() -> Readiness:
     found = Readiness()
-    with transaction.atomic(using=database()), time_limited(STATEMENT_TAKES):
+    with transaction.atomic(using=database()), time_limited(STATEMENT_TIMEOUT_MS):
         _database(found)
         if found.ok:
             _workers(found)
@@ -79,7 +84,7 @@ def _database(found: Readiness) -> None:
     if SERVER.row().standby:
         found.reasons.append("database is a standby")
     applied = {name for app, name in MigrationRecorder(connections[database()]).applied_migrations() if app == "pgbus"}
-    if missing := len(_wanted() - applied):
+    if missing := len(_required_migrations() - applied):
         found.reasons.append(f"{missing} migrations of pgbus are missing")
 
 
@@ -91,10 +96,10 @@ def _workers(found: Readiness) -> None:
 
 
 @cache
-def _wanted() -> frozenset[str]:
-    """Return the migrations of this code."""
+def _required_migrations() -> frozenset[str]:
+    """Return the names of the migrations in the installed version of pgbus."""
     module, _ = MigrationLoader.migrations_module(apps.get_app_config("pgbus").label)
-    if module is None:  # the project makes the tables without migrations
+    if module is None:  # The project has disabled the migrations with MIGRATION_MODULES.
         return frozenset()
     return frozenset(
         found.name for found in pkgutil.iter_modules(import_module(module).__path__) if found.name[0] not in "_~"

@@ -67,9 +67,7 @@ def masked_locks(locks: Sequence[LockStats]) -> list[LockStats]:
 
 
 def masked_limits(keys: Sequence[KeyStats]) -> list[KeyStats]:
-    """
-    Return the concurrency keys with masked names, using the arguments of each key's first holder and last parked job.
-    """
+    """Return the concurrency keys with masked names, using the arguments of each key's first holder and last parked job."""
     unmasked = [key for key in keys if MASK not in key.name]
     ids = [key.holders[0].message for key in unmasked if key.holders] + [key.highest for key in unmasked if key.highest]
     names = names_of(ids)
@@ -100,9 +98,7 @@ def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
 
 
 def _masked(part: Any, secrets: list[Any] | None) -> Any:
-    """
-    Return a BoundKey or BoundLimit with a masked name. The whole name is masked if the arguments could not be read.
-    """
+    """Return a BoundKey or BoundLimit with a masked name. The whole name is masked if the arguments could not be read."""
     if part is None:
         return None
     name = part.name or part.key

@@ -13,9 +13,11 @@ from typing import Final
 from django_pgbus import __version__, signals
 from django_pgbus.observability.families import Family, Metric, Readings, Section
 from django_pgbus.observability.sections import SECTIONS
-from django_pgbus.observability.snapshot import Look, look
+from django_pgbus.observability.snapshot import ScrapeSnapshot, open_snapshot
 
-BUILD_INFO: Final = Metric("pgbus_build_info", "Always 1. The label gives the installed version of django-pgbus.", ("version",))
+BUILD_INFO: Final = Metric(
+    "pgbus_build_info", "Always 1. The label gives the installed version of django-pgbus.", ("version",)
+)
 SECTION_UP: Final = Metric(
     "pgbus_scrape_section_up",
     "1 if this section of the metrics could be read. If 0, its metrics are omitted.",
@@ -26,7 +28,7 @@ SECTION_SECONDS: Final = Metric(
 )
 LEFT_OUT: Final = Metric(
     "pgbus_series_left_out",
-    "Queues, streams, consumer groups or tasks omitted because a section reports at most 500. This is a lower " "bound.",
+    "Queues, streams, consumer groups or tasks omitted because a section reports at most 500. This is a lower bound.",
     ("section",),
 )
 LOWER_BOUNDS: Final = Metric(
@@ -43,9 +45,9 @@ def scrape() -> list[Family]:
     about.set(BUILD_INFO, 1, __version__)
     read: dict[str, list[Family]] = {}
     try:
-        with look() as found:
+        with open_snapshot() as snapshot:
             for section in SECTIONS:
-                read[section.name] = _read(section, found, about)
+                read[section.name] = _read(section, snapshot, about)
     # The snapshot could not start, or the connection was lost. Keep the sections that were already read.
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section="", exception=error)
@@ -61,11 +63,11 @@ def declared() -> list[Family]:
     ]
 
 
-def _read(section: Section, found: Look, about: Readings) -> list[Family]:
+def _read(section: Section, snapshot: ScrapeSnapshot, about: Readings) -> list[Family]:
     began = time.perf_counter()
     readings = Readings(section.metrics)
     try:
-        with found.part():
+        with snapshot.part():
             section.read(readings)
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section=section.name, exception=error)

@@ -159,7 +159,7 @@ def _fail(span: Span, exception: str, traceback: str = "") -> None:
     span.set_status(Status(StatusCode.ERROR))
     if exception:
         span.set_attribute("error.type", exception)
-        told = {"exception.type": exception}
+        attributes = {"exception.type": exception}
         if traceback:
-            told["exception.stacktrace"] = traceback
-        span.add_event("exception", told)
+            attributes["exception.stacktrace"] = traceback
+        span.add_event("exception", attributes)

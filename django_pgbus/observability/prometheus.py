@@ -17,7 +17,7 @@ from prometheus_client.metrics_core import Metric as Exposed
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
-from django_pgbus.observability.families import Family, Histogram, Kind
+from django_pgbus.observability.families import Family, Histogram, MetricKind
 from django_pgbus.observability.metrics import declared, scrape
 
 UNITS = ("seconds", "bytes")
@@ -47,17 +47,17 @@ def _exposed(family: Family) -> Exposed:
     metric = family.metric
     unit = next((unit for unit in UNITS if metric.name.endswith(f"_{unit}")), "")
     match metric.kind:
-        case Kind.HISTOGRAM:
+        case MetricKind.HISTOGRAM:
             histogram = HistogramMetricFamily(metric.name, metric.help, labels=metric.labels, unit=unit)
             for labels, found in family.histograms():
                 histogram.add_metric(labels, _buckets(found), found.sum)
             return histogram
-        case Kind.COUNTER:
+        case MetricKind.COUNTER:
             counter = CounterMetricFamily(metric.name, metric.help, labels=metric.labels)
             for labels, value in family.numbers():
                 counter.add_metric(labels, value)
             return counter
-        case Kind.GAUGE:
+        case MetricKind.GAUGE:
             gauge = GaugeMetricFamily(metric.name, metric.help, labels=metric.labels, unit=unit)
             for labels, value in family.numbers():
                 gauge.add_metric(labels, value)

@@ -1,7 +1,7 @@
 """
-One look at the database: read only, of one snapshot, and bounded in time.
+Read the metrics from one read-only database snapshot, within a time limit.
 
-Each part of it stands on a savepoint, so that one that fails leaves the others their transaction.
+Each section runs in a savepoint, so a section that fails does not abort the transaction for the others.
 """
 
 from __future__ import annotations
@@ -17,48 +17,48 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.time_limit import time_limited
 
-STATEMENT_TAKES: Final = 1_500  # milliseconds
-PART_TAKES: Final = 3.0  # seconds
-LOOK_TAKES: Final = 6.0  # a scrape of Prometheus ends after ten, unless told otherwise
+STATEMENT_TIMEOUT_MS: Final = 1_500
+SECTION_TIMEOUT_SECONDS: Final = 3.0
+SCRAPE_TIMEOUT_SECONDS: Final = 6.0  # Prometheus abandons a scrape after 10 seconds by default.
 
 ONE_SNAPSHOT = Statement(sql="SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
 
 
-class TookTooLongError(Exception):
-    """The time of a look is used up."""
+class ScrapeTimeoutError(Exception):
+    """Raised when a scrape or one of its sections exceeds its time limit."""
 
 
-class Look:
-    """What can be asked within the time that is left; made by `look()`."""
+class ScrapeSnapshot:
+    """Tracks the time that is left for one scrape. Created by `open_snapshot()`."""
 
     def __init__(self) -> None:
-        self._end = time.monotonic() + LOOK_TAKES
+        self._end = time.monotonic() + SCRAPE_TIMEOUT_SECONDS
 
     @contextmanager
     def part(self) -> Iterator[None]:
-        """Read a part; raises what its statements raise, or TookTooLongError before one of them."""
-        end = min(self._end, time.monotonic() + PART_TAKES)
+        """Run one section in a savepoint. Raise `ScrapeTimeoutError` before any statement that would start too late."""
+        end = min(self._end, time.monotonic() + SECTION_TIMEOUT_SECONDS)
 
-        def in_time(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
+        def check_deadline(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
             if time.monotonic() > end:
-                raise TookTooLongError
+                raise ScrapeTimeoutError
             return execute(sql, params, many, context)
 
-        with transaction.atomic(using=database()), connections[database()].execute_wrapper(in_time):
+        with transaction.atomic(using=database()), connections[database()].execute_wrapper(check_deadline):
             yield
 
 
 @contextmanager
-def look() -> Iterator[Look]:
+def open_snapshot() -> Iterator[ScrapeSnapshot]:
     """
-    Look at the database, of one snapshot.
+    Run the block in a read-only REPEATABLE READ transaction with time limits.
 
-    Within a transaction of the caller's it is only bounded: what that transaction sees is not ours to decide.
+    If the caller already has a transaction open, only the time limits apply; its isolation level is left unchanged.
     """
     connection = connections[database()]
     begins = not connection.in_atomic_block and connection.get_autocommit()
     with transaction.atomic(using=database()):
         if begins:
             ONE_SNAPSHOT.count()
-        with time_limited(STATEMENT_TAKES):
-            yield Look()
+        with time_limited(STATEMENT_TIMEOUT_MS):
+            yield ScrapeSnapshot()

@@ -1,8 +1,8 @@
 """
-The addresses for monitors and orchestrators.
+URL patterns for metrics and health checks.
 
-path("pgbus/", include("django_pgbus.observability.urls")) gives /pgbus/api/metrics, /pgbus/api/health/live and
-/pgbus/api/health/ready, which is /pgbus/api/health too.
+`path("pgbus/", include("django_pgbus.observability.urls"))` adds /pgbus/api/metrics, /pgbus/api/health/live and
+/pgbus/api/health/ready. /pgbus/api/health is an alias of the readiness check.
 """
 
 from django.urls import path

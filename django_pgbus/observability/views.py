@@ -1,8 +1,8 @@
 """
-What monitors and orchestrators ask a web process.
+HTTP views for metrics, and for liveness and readiness probes.
 
-The numbers are for the token `METRICS_TOKEN` and for staff (`access.py`). The health of a process is told to anybody as
-yes or no, since probes carry no secrets; the reasons only to whoever may read the numbers.
+The metrics require `METRICS_TOKEN` or a staff user (see `access.py`). Probes send no credentials, so the health views
+give any client a yes or no. The reasons are shown only to clients that may read the metrics.
 """
 
 from __future__ import annotations
@@ -22,38 +22,38 @@ from django_pgbus.observability.health import readiness
 View = Callable[[HttpRequest], HttpResponse]
 
 PLAIN: Final = "text/plain; charset=utf-8"
-READING: Final = ("GET", "HEAD")
+ALLOWED_METHODS: Final = ("GET", "HEAD")
 
 
 def endpoint(view: View) -> View:
     """
-    Return a view that only reads, is kept by nobody, and stands outside of what a project does to its pages.
+    Decorate a monitoring view: allow only GET and HEAD, and forbid caching.
 
-    Neither ATOMIC_REQUESTS (which needs the database before we can say that it is away), nor a login that is required
-    everywhere, nor the check of a CSRF token (where 405 is the answer) comes before it.
+    The view is also exempt from ATOMIC_REQUESTS (which would fail before the view could report a database outage), from
+    LoginRequiredMiddleware, and from the CSRF check (so that a POST gets 405 instead of 403).
     """
 
     @wraps(view)
-    def answered(request: HttpRequest) -> HttpResponse:
-        response = view(request) if request.method in READING else HttpResponseNotAllowed(READING)
+    def wrapper(request: HttpRequest) -> HttpResponse:
+        response = view(request) if request.method in ALLOWED_METHODS else HttpResponseNotAllowed(ALLOWED_METHODS)
         response["Cache-Control"] = "no-store"
         return response
 
     for alias in connections:
-        answered = transaction.non_atomic_requests(using=alias)(answered)
-    return csrf_exempt(login_not_required(answered))
+        wrapper = transaction.non_atomic_requests(using=alias)(wrapper)
+    return csrf_exempt(login_not_required(wrapper))
 
 
 @endpoint
 def metrics(request: HttpRequest) -> HttpResponse:
-    """Return the numbers for Prometheus."""
+    """Return the metrics in Prometheus format."""
     match access(request):
         case Access.UNKNOWN:
-            refusal = HttpResponse("Send the token of PGBUS['METRICS_TOKEN'], or sign in.\n", PLAIN, status=401)
+            refusal = HttpResponse("Send PGBUS['METRICS_TOKEN'] as a bearer token, or sign in.\n", PLAIN, status=401)
             refusal["WWW-Authenticate"] = 'Bearer realm="pgbus"'
             return refusal
         case Access.REFUSED:
-            return HttpResponse("This takes a member of the staff who may view workers.\n", PLAIN, status=403)
+            return HttpResponse("You must be a staff user with permission to view workers.\n", PLAIN, status=403)
     try:
         from django_pgbus.observability.prometheus import exposition
     except ModuleNotFoundError as error:
@@ -67,14 +67,14 @@ def metrics(request: HttpRequest) -> HttpResponse:
 
 @endpoint
 def live(request: HttpRequest) -> HttpResponse:
-    """Return that this process answers; it asks nobody else."""
+    """Report that this process is alive, without querying the database."""
     return JsonResponse({"ok": True})
 
 
 @endpoint
 def ready(request: HttpRequest) -> HttpResponse:
-    """Return whether this process may get requests."""
+    """Report whether this process is ready for requests, with status 200 or 503."""
     found = readiness()
-    # Who is signed in stands in the database, which may be away.
-    knows = (found.ok or bearer(request) is not None) and access(request) is Access.GRANTED
-    return JsonResponse(found.details() if knows else {"ok": found.ok}, status=200 if found.ok else 503)
+    # Loading the signed-in user needs the database. If the check failed, show details only to clients with the token.
+    show_details = (found.ok or bearer(request) is not None) and access(request) is Access.GRANTED
+    return JsonResponse(found.details() if show_details else {"ok": found.ok}, status=200 if found.ok else 503)

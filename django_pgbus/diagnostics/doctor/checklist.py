@@ -25,7 +25,7 @@ from django_pgbus.diagnostics.doctor import (
     workload,
 )
 from django_pgbus.diagnostics.doctor import streams as doctor_streams
-from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade, Check
+from django_pgbus.diagnostics.doctor.findings import Check, Finding, Findings, Grade
 from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
 
 STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # per SQL statement

@@ -59,7 +59,8 @@ def _misrouted_models() -> Findings:
         yield Finding(
             Grade.FAIL,
             "routing",
-            f"{', '.join(models[:MAX_MODELS_LISTED])}{more} are read on {reads!r} and written on {writes!r}, the others on {alias!r}",
+            f"{', '.join(models[:MAX_MODELS_LISTED])}{more} are read on {reads!r} and written on {writes!r}, "
+            f"the others on {alias!r}",
             "Put 'django_pgbus.routers.PgbusRouter' first in DATABASE_ROUTERS. All pgbus tables must be in one "
             "database.",
             models[0],
@@ -71,9 +72,7 @@ def _route(model: Any) -> tuple[str, str]:
 
 
 def _second_test_database() -> Findings:
-    """
-    Warn if Django would create a separate test database for LISTEN_DATABASE, which would receive no notifications.
-    """
+    """Warn if Django would create a separate test database for LISTEN_DATABASE, which would receive no notifications."""
     alias, listen = database(), get_settings().LISTEN_DATABASE
     if listen is None or listen == alias or listen not in project.DATABASES:
         return

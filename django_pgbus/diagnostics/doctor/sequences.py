@@ -83,7 +83,7 @@ def _behind(row: Any, highest: int) -> Iterator[Finding]:
             Grade.FAIL,
             "sequences",
             f"{row.name} is at {row.last}, but {highest} is already in use: it will return duplicate numbers",
-            "Run `manage.py migrate`, or wait up to five minutes for a running worker to advance it. Or stop "
-            f"the workers and run: SELECT setval('{row.name}', {highest});",
+            f"SELECT setval('{row.name}', {highest}); with the workers stopped. To avoid stopping them, run "
+            "`manage.py migrate`, or wait up to five minutes for a running worker to advance the sequence.",
             row.name,
         )

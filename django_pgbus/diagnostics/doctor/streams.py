@@ -182,11 +182,11 @@ def _late(name: str, group: GroupState) -> Iterator[Finding]:
         yield Finding(
             Grade.WARN,
             "streams",
-            f"{name} waits for position {hold.position:,}: the oldest transaction that may have it is {_describe_writer(writer)}, "
-            f"{writer.seconds:.0f} s old",
-            "End it. Append at the end of a transaction, so that it commits soon afterwards."
+            f"{name} waits for position {hold.position:,}: the oldest transaction that may have it is "
+            f"{_describe_writer(writer)}, {writer.seconds:.0f} s old",
+            "End it with COMMIT PREPARED or ROLLBACK PREPARED."
             if writer.gid
-            else "End it. What appends should append late.",
+            else "End that transaction. To keep such waits short, append to streams just before committing.",
             name,
         )
     elif (group.lag_seconds or 0.0) > MAX_LAG_SECONDS:
@@ -216,7 +216,10 @@ def _held_by(hold: Hold) -> str:
         case HeldByEntry(position=position, attempts=attempts):
             return f"the entry at {position:,} has failed {attempts} times and will be retried"
         case HeldByHole(position=position, proven=False, writer=Writer() as writer):
-            return f"position {position:,} is missing, and the oldest transaction that may have it is {_describe_writer(writer)}"
+            return (
+                f"position {position:,} is missing, and the oldest transaction that may have it is "
+                f"{_describe_writer(writer)}"
+            )
         case HeldByHole(position=position):
             return f"position {position:,} is missing"
     raise AssertionError("unreachable")

@@ -7,7 +7,7 @@ from typing import Final
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Press:
+class SuggestedAction:
     """An action that an operator can take in the admin, with its page, the permission it requires and its effect."""
 
     action: str
@@ -16,55 +16,71 @@ class Press:
     effect: str
 
 
-RESUME: Final = Press(
+RESUME: Final = SuggestedAction(
     action="Resume",
     page="Queues",
     permission="pgbus.pause_queue",
     effect="Workers start running the jobs in the queue again.",
 )
-DISCARD: Final = Press(
+DISCARD: Final = SuggestedAction(
     action="Discard",
     page="Jobs",
     permission="pgbus.discard_job",
     effect="The job never runs again. If it is running, it is asked to stop. Its batch, if any, counts it as failed.",
 )
-RUN_NOW: Final = Press(
+RUN_NOW: Final = SuggestedAction(
     action="Run now",
     page="Jobs",
     permission="pgbus.run_job_now",
-    effect=("The job becomes due now and goes to the end of its queue. Its attempt count does not change. Concurrency " "limits still apply, and a paused queue stays paused."),
+    effect=(
+        "The job becomes due now and goes to the end of its queue. Its attempt count does not change. Concurrency "
+        "limits still apply, and a paused queue stays paused."
+    ),
 )
-HAND_BACK: Final = Press(
+HAND_BACK: Final = SuggestedAction(
     action="Hand back",
     page="Jobs",
     permission="pgbus.hand_back_job",
-    effect=("The job is taken from its worker and requeued without counting an attempt. The current run can no longer " "store its result, but may continue alongside the new run until its worker notices. Effects outside the " "database can then happen twice."),
+    effect=(
+        "The job is taken from its worker and requeued without counting an attempt. The current run can no longer "
+        "store its result, but may continue alongside the new run until its worker notices. Effects outside the "
+        "database can then happen twice."
+    ),
 )
-RELEASE: Final = Press(
+RELEASE: Final = SuggestedAction(
     action="Release",
     page="Locks",
     permission="pgbus.release_slot",
-    effect=("Frees the key's slots that are held by jobs that are not running, so that parked jobs can start. A job " "that may still be running keeps its slot unless the operator forces the release, which can exceed the " "limit."),
+    effect=(
+        "Frees the key's slots that are held by jobs that are not running, so that parked jobs can start. A job "
+        "that may still be running keeps its slot unless the operator forces the release, which can exceed the "
+        "limit."
+    ),
 )
-DISCARD_PARKED: Final = Press(
+DISCARD_PARKED: Final = SuggestedAction(
     action="Discard parked",
     page="Locks",
     permission="pgbus.discard_parked",
     effect="Discards every job that is parked (waiting) for this key. These jobs never run.",
 )
-DISCARD_LOCK: Final = Press(
+DISCARD_LOCK: Final = SuggestedAction(
     action="Discard the lock",
     page="Locks",
     permission="pgbus.discard_lock",
-    effect=("Frees the uniqueness key, so that waiting jobs can start. They may run at the same time as the job that " "held it."),
+    effect=(
+        "Frees the uniqueness key, so that waiting jobs can start. They may run at the same time as the job that "
+        "held it."
+    ),
 )
-REDRIVE: Final = Press(
+REDRIVE: Final = SuggestedAction(
     action="Redrive",
     page="Dead letters",
     permission="pgbus.redrive_dead_letter",
-    effect=("Requeues the job with its attempt count reset. This is rejected while another job holds its uniqueness " "key."),
+    effect=(
+        "Requeues the job with its attempt count reset. This is rejected while another job holds its uniqueness key."
+    ),
 )
-DISCARD_DEAD: Final = Press(
+DISCARD_DEAD: Final = SuggestedAction(
     action="Discard",
     page="Dead letters",
     permission="pgbus.discard_dead_letter",

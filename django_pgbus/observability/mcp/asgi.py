@@ -87,7 +87,7 @@ def _refusal(scope: Scope) -> Refusal | None:
     if given is None:
         return 401, "A bearer token is required.", {"WWW-Authenticate": CHALLENGE}
     if not is_token(given, token):
-        return 401, "This is not the token.", {"WWW-Authenticate": "Invalid bearer token."}
+        return 401, "Invalid bearer token.", {"WWW-Authenticate": f'{CHALLENGE}, error="invalid_token"'}
     if request.method != "POST":  # A GET would open an event stream on which this server never sends anything.
         return 405, "Method not allowed. Use POST.", {"Allow": "POST"}
     return None

@@ -18,8 +18,8 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import close, own_connection
 
-PATIENCE: Final = 5_000  # used as both statement_timeout and lock_timeout
-CONNECTS_WITHIN: Final = 5 
+STATEMENT_TIMEOUT_MS: Final = 5_000  # used as both statement_timeout and lock_timeout
+CONNECT_TIMEOUT_SECONDS: Final = 5
 
 READ_ONLY = Statement(
     sql="""
@@ -35,10 +35,10 @@ def reading() -> Iterator[None]:
     """Run the block in a read-only transaction on a new connection, with translations turned off."""
     alias = database()
     before = connections[alias]
-    connection = own_connection("mcp", connect_timeout=CONNECTS_WITHIN)
+    connection = own_connection("mcp", connect_timeout=CONNECT_TIMEOUT_SECONDS)
     try:
         with translation.override(None), transaction.atomic(using=alias):
-            READ_ONLY.tuples(milliseconds=str(PATIENCE))
+            READ_ONLY.tuples(milliseconds=str(STATEMENT_TIMEOUT_MS))
             yield
     finally:
         close(connection)

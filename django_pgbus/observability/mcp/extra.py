@@ -7,7 +7,7 @@ from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
 
-WANTED: Final = 2  # of the `mcp` package
+REQUIRED_MAJOR_VERSION: Final = 2  # of the `mcp` package
 
 
 def require() -> None:
@@ -16,8 +16,9 @@ def require() -> None:
         found = version("mcp")
     except PackageNotFoundError:
         found = ""
-    if found.partition(".")[0] != str(WANTED):
+    if found.partition(".")[0] != str(REQUIRED_MAJOR_VERSION):
         has = f"mcp {found} is installed" if found else "it is not installed"
         raise ImproperlyConfigured(
-            f'The MCP server needs the package mcp, version {WANTED}; {has}. Run: pip install "django-pgbus[mcp]"'
+            f"The MCP server needs the package mcp, version {REQUIRED_MAJOR_VERSION}; {has}. "
+            'Run: pip install "django-pgbus[mcp]"'
         )

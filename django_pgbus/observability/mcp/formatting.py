@@ -10,8 +10,8 @@ from django.utils.timezone import is_aware, make_aware
 from django_pgbus.diagnostics.health import age as age
 from django_pgbus.diagnostics.health import many as many
 
-MOST_CHARACTERS: Final = 4_000
-MOST_OF_A_NAME: Final = 300
+MAX_TEXT_CHARACTERS: Final = 4_000
+MAX_NAME_CHARACTERS: Final = 300
 
 
 class Refused(Exception):
@@ -35,10 +35,10 @@ def told(at: datetime) -> str:
 
 def name(text: str) -> str:
     """Return a name or key, truncated if it is unreasonably long."""
-    return text_of(text, MOST_OF_A_NAME)
+    return text_of(text, MAX_NAME_CHARACTERS)
 
 
-def text_of(text: str, most: int = MOST_CHARACTERS) -> str:
+def text_of(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
     """Return `text` as a string that is valid UTF-8, truncated with a notice if it exceeds `most` characters."""
     if len(text) > most:
         text = f"{text[:most]}… (truncated; {len(text):,} characters in total)"

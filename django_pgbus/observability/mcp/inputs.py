@@ -11,27 +11,28 @@ from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.postgres.keys import why_unusable
 from django_pgbus.tasks.results import parsed_id
 
-MOST_ROWS: Final = 100
-MOST_OF_A_TEXT: Final = 1_000
+MAX_ROWS: Final = 100
+MAX_INPUT_CHARACTERS: Final = 1_000
 
 
 def _storable(text: str) -> str:
-    """
-    Reject a string that PostgreSQL cannot store. It could match nothing, and querying for it would raise an error.
-    """
+    """Reject a string that PostgreSQL cannot store. It could match nothing, and querying for it would raise an error."""
     if text and (problem := why_unusable(text)):
         raise ValueError(f"the string {problem}")
     return text
 
 
-Text = Annotated[str, AfterValidator(_storable), Field(max_length=MOST_OF_A_TEXT)]
-Limit = Annotated[int, Field(ge=1, le=MOST_ROWS, description="The maximum number of results.")]
+Text = Annotated[str, AfterValidator(_storable), Field(max_length=MAX_INPUT_CHARACTERS)]
+Limit = Annotated[int, Field(ge=1, le=MAX_ROWS, description="The maximum number of results.")]
 Id = Annotated[int | str, Field(description="The job id, as shown in logs, task results and the admin: 42 or '42'.")]
 Before = Annotated[int | str | None, Field(description="To get the next page, pass `next` from the previous response.")]
 IncludePayload = Annotated[
     bool,
     Field(
-        description=("Include arguments, results, tracebacks and event data, if the server allows it. Values declared as " "sensitive stay masked.")
+        description=(
+            "Include arguments, results, tracebacks and event data, if the server allows it. Values declared as "
+            "sensitive stay masked."
+        )
     ),
 ]
 

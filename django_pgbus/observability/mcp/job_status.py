@@ -8,39 +8,37 @@ from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import formatting
 
-ENDED: Final = {
+FINISHED_REASONS: Final = {
     "succeeded": "The job succeeded.",
     "discarded": "The job was discarded by an operator or by its task's policy, and will not run again.",
     "skipped": "The job was skipped because its handler had already handled this event.",
 }
-DIED: Final = {
+DEAD_LETTER_REASONS: Final = {
     "exhausted": "The job failed its last attempt. It runs again only if an operator redrives it.",
     "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator redrives it.",
 }
 
 
-class Stands(NamedTuple):
-    """
-    A job's short status, a sentence that explains it, and a shell command that fixes the problem, if there is one.
-    """
+class StatusDescription(NamedTuple):
+    """A job's short status, a sentence that explains it, and a shell command that fixes the problem, if there is one."""
 
     state: str
     reason: str
     command: str = ""
 
 
-def standing(job: Any, situation: Situation) -> Stands:
+def describe_status(job: Any, situation: Situation) -> StatusDescription:
     """Return the status of a job in any state."""
     found = job_status.standing(job, situation)
     if job.state == "dead":
-        reason = DIED.get(job.reason, formatting.name(job.reason))
-    elif job.state in ENDED:
+        reason = DEAD_LETTER_REASONS.get(job.reason, formatting.name(job.reason))
+    elif job.state in FINISHED_REASONS:
         reason = _noted(job)
     else:
         reason = formatting.text_of(str(found.reason))
-    return Stands(str(found.state), reason, formatting.text_of(found.command))
+    return StatusDescription(str(found.state), reason, formatting.text_of(found.command))
 
 
 def _noted(job: Any) -> str:
     note = formatting.name(job.reason) if job.state == "discarded" else ""
-    return f"{ENDED.get(job.state, '')} {note}".strip()
+    return f"{FINISHED_REASONS.get(job.state, '')} {note}".strip()

@@ -36,12 +36,12 @@ from django_pgbus.tasks.redaction.scrubbing import Scrubber
 from django_pgbus.tasks.stats import JobDetails
 
 REDACTED: Final = "[redacted]"
-MOST_ATTEMPTS: Final = 10
+MAX_ATTEMPTS_SHOWN: Final = 10
 UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Attempt:
+class AttemptInfo:
     """One recorded failed attempt. `exception` is the dotted path of the exception class."""
 
     number: int | None
@@ -53,7 +53,7 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Carried:
+class JobContent:
     """
     The payload, result and failed attempts of a job, after redaction or masking.
 
@@ -62,25 +62,25 @@ class Carried:
 
     payload: str = field(repr=False)
     result: str | None = field(repr=False)
-    attempts: list[Attempt] = field(repr=False)
+    attempts: list[AttemptInfo] = field(repr=False)
 
 
-def may_tell(include_payload: bool) -> bool:  # noqa: FBT001  (the tool's argument is passed through)
+def may_show(include_payload: bool) -> bool:  # noqa: FBT001  (the tool's argument is passed through)
     """Return whether the caller asked for payloads and the server allows them."""
     return include_payload and get_settings().MCP_PAYLOADS
 
 
 def why_redacted(include_payload: bool) -> str:  # noqa: FBT001
     """Return a message that explains why payloads are redacted, or an empty string if they are included."""
-    if may_tell(include_payload):
+    if may_show(include_payload):
         return ""
     if include_payload:
-        return "Payloads are redacted: this server does not allow them (PGBUS[\"MCP_PAYLOADS\"] is False)."
+        return 'Payloads are redacted: this server does not allow them (PGBUS["MCP_PAYLOADS"] is False).'
     return "Payloads are redacted. Pass include_payload=true to see them, if this server allows it."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Code:
+class JobCode:
     """
     The code that a job runs: a task, an event handler or a stream consumer.
 
@@ -89,7 +89,7 @@ class Code:
 
     kind: str
     found: Any
-    most: int | None
+    max_attempts: int | None
 
     @property
     def missing(self) -> bool:
@@ -97,23 +97,25 @@ class Code:
         return self.found is None
 
 
-def code_of(job: JobDetails) -> Code:
+def code_of(job: JobDetails) -> JobCode:
     """Look up the task, event handler or stream consumer that a job runs."""
     if job.topic is not None and kind_of(job.topic) == "entry":
         stream, _, group = job.topic.partition("/")
         consumer = consumer_of(stream, group, job.task)
-        return Code(kind="entry of a stream", found=consumer, most=None if consumer is None else consumer.attempts)
+        return JobCode(
+            kind="entry of a stream", found=consumer, max_attempts=None if consumer is None else consumer.attempts
+        )
     if job.of_event:
         handler = handler_at(job.task)
-        most = None if handler is None else handler.policy.max_attempts or get_settings().MAX_ATTEMPTS
-        return Code(kind="event", found=handler, most=most)
+        max_attempts = None if handler is None else handler.policy.max_attempts or get_settings().MAX_ATTEMPTS
+        return JobCode(kind="event", found=handler, max_attempts=max_attempts)
     task = task_at(job.task)
-    return Code(kind="task", found=task, most=None if task is None else policy_of(task).max_attempts)
+    return JobCode(kind="task", found=task, max_attempts=None if task is None else policy_of(task).max_attempts)
 
 
-def of_job(job: JobDetails, code: Code, *, tell: bool) -> Carried:
+def of_job(job: JobDetails, code: JobCode, *, show_payload: bool) -> JobContent:
     """Return a job's payload, result and failed attempts: masked if `show_payload` is true, otherwise redacted."""
-    if not tell:
+    if not show_payload:
         return redacted(job.payload, job.result, job.errors)
     match code.kind:
         case "task":
@@ -123,7 +125,7 @@ def of_job(job: JobDetails, code: Code, *, tell: bool) -> Carried:
     return of_routed(job.payload, job.errors, consumer=code.found)
 
 
-def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | None) -> Carried:
+def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | None) -> JobContent:
     """Return the masked arguments, result and failed attempts of a job that runs a task."""
     if task is None:
         return _hidden(result, errors)
@@ -133,14 +135,14 @@ def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | No
     except UNREADABLE:  # The payload cannot be decoded, so its sensitive parts cannot be located.
         return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
     scrub = Scrubber(secrets_of(task, args, kwargs))
-    return Carried(
+    return JobContent(
         payload=formatting.text_of(_json({"args": shown[0], "kwargs": shown[1]})),
         result=None if result is None else formatting.text_of(_scrubbed_json(result, scrub)),
         attempts=_attempts(errors, scrub),
     )
 
 
-def of_event(payload: str, errors: Any, *, handler: Handler | None) -> Carried:
+def of_event(payload: str, errors: Any, *, handler: Handler | None) -> JobContent:
     """Return the masked payload and failed attempts of a job that handles an event. Handlers store no result."""
     if handler is None:
         return _hidden(None, errors)
@@ -151,7 +153,7 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> Carried:
         secrets = secrets_in(body, hidden) + secrets_in(dict(headers), hidden)
     except UNREADABLE:
         return _hidden(None, errors) if hidden else _as_stored(payload, None, errors)
-    return Carried(
+    return JobContent(
         payload=formatting.text_of(_json(shown)),
         result=None,
         attempts=_attempts(errors, Scrubber(secrets)),
@@ -168,7 +170,7 @@ def published(payload: str, hidden: tuple[str, ...]) -> str:
     return formatting.text_of(_json(shown))
 
 
-def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carried:
+def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> JobContent:
     """Return the masked payload and failed attempts of a job that was created from a stream entry."""
     if consumer is None:
         return _hidden(None, errors)
@@ -177,7 +179,7 @@ def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> Carrie
     except UNREADABLE:
         return _hidden(None, errors) if consumer.sensitive else _as_stored(payload, None, errors)
     secrets = secrets_in(document, consumer.sensitive)
-    return Carried(
+    return JobContent(
         payload=formatting.text_of(_json(masked_keys(document, consumer.sensitive))),
         result=None,
         attempts=_attempts(errors, Scrubber(secrets)),
@@ -200,46 +202,48 @@ def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) 
         return formatting.text_of(payload), formatting.text_of(traceback)
 
 
-def redacted(payload: str, result: str | None, errors: Any) -> Carried:
+def redacted(payload: str, result: str | None, errors: Any) -> JobContent:
     """Return only the size of the payload, and placeholders for the result and the tracebacks."""
-    told = f"{REDACTED} {len(payload.encode('utf-8', 'surrogatepass')):,} bytes"
-    return Carried(
-        payload=told, result=None if result is None else REDACTED, attempts=_attempts(errors, lambda text: REDACTED)
+    size = f"{REDACTED} {len(payload.encode('utf-8', 'surrogatepass')):,} bytes"
+    return JobContent(
+        payload=size, result=None if result is None else REDACTED, attempts=_attempts(errors, lambda text: REDACTED)
     )
 
 
-def _hidden(result: str | None, errors: Any) -> Carried:
-    return Carried(payload=MASK, result=None if result is None else MASK, attempts=_attempts(errors, lambda text: MASK))
+def _hidden(result: str | None, errors: Any) -> JobContent:
+    return JobContent(
+        payload=MASK, result=None if result is None else MASK, attempts=_attempts(errors, lambda text: MASK)
+    )
 
 
-def _as_stored(payload: str, result: str | None, errors: Any) -> Carried:
+def _as_stored(payload: str, result: str | None, errors: Any) -> JobContent:
     """Return an undecodable payload unchanged. Use this only if the job's code declares nothing as sensitive."""
-    return Carried(
+    return JobContent(
         payload=formatting.text_of(payload),
         result=None if result is None else formatting.text_of(_pretty(result)),
         attempts=_attempts(errors, lambda text: text),
     )
 
 
-def _attempts(errors: Any, scrub: Callable[[str], str]) -> list[Attempt]:
+def _attempts(errors: Any, scrub: Callable[[str], str]) -> list[AttemptInfo]:
     """Return the most recent failed attempts, newest first."""
     try:
         entries = json.loads(errors) if isinstance(errors, str) else errors
     except (ValueError, RecursionError):
         return []
     known = [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
-    return [_attempt(entry, scrub) for entry in reversed(known[-MOST_ATTEMPTS:])]
+    return [_attempt(entry, scrub) for entry in reversed(known[-MAX_ATTEMPTS_SHOWN:])]
 
 
-def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> Attempt:
+def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> AttemptInfo:
     number, traceback = entry.get("attempt"), str(entry.get("traceback") or "")
-    return Attempt(
+    return AttemptInfo(
         number=number if isinstance(number, int) and not isinstance(number, bool) else None,
         exception=exception_class(entry.get("exception")),
         traceback=formatting.text_of(scrub(traceback)) if traceback else "",
         worker=formatting.name(str(entry.get("worker") or "")),
-        started_at=_moment(entry.get("started_at")),
-        failed_at=_moment(entry.get("failed_at")),
+        started_at=_parse_timestamp(entry.get("started_at")),
+        failed_at=_parse_timestamp(entry.get("failed_at")),
     )
 
 
@@ -257,9 +261,7 @@ def _pretty(stored: str) -> str:
 
 
 def _scrubbed_json(stored: str, scrub: Callable[[str], str]) -> str:
-    """
-    Remove sensitive strings and numbers from a JSON document. It is parsed first, since JSON escapes can hide them.
-    """
+    """Remove sensitive strings and numbers from a JSON document. It is parsed first, since JSON escapes can hide them."""
     try:
         return _json(value_without(json.loads(stored), scrub))
     except (ValueError, RecursionError):
@@ -270,7 +272,7 @@ def _json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-def _moment(text: Any) -> datetime | None:
+def _parse_timestamp(text: Any) -> datetime | None:
     try:
         return formatting.utc(parse_datetime(str(text)))
     except (ValueError, OverflowError):

@@ -23,14 +23,14 @@ class Tool:
     name: str
     description: str
     function: Callable[..., Any]
-    asked: type[BaseModel]
-    answer: TypeAdapter[Any]
+    input_model: type[BaseModel]
+    output_adapter: TypeAdapter[Any]
 
     @classmethod
     def of(cls, function: Callable[..., Any]) -> Tool:
         """Create a tool from a function. The function's docstring becomes the tool's description."""
         hints = get_type_hints(function, include_extras=True)
-        answer = hints.pop("return")
+        output_adapter = hints.pop("return")
         parameters = inspect.signature(function).parameters
         given: dict[str, Any] = {
             name: (hint, ... if parameters[name].default is inspect.Parameter.empty else parameters[name].default)
@@ -40,41 +40,41 @@ class Tool:
             name=function.__name__,
             description="\n\n".join(" ".join(part.split()) for part in (function.__doc__ or "").split("\n\n")).strip(),
             function=function,
-            asked=create_model(function.__name__, __config__=ConfigDict(extra="forbid", strict=True), **given),
-            answer=TypeAdapter(answer),
+            input_model=create_model(function.__name__, __config__=ConfigDict(extra="forbid", strict=True), **given),
+            output_adapter=TypeAdapter(output_adapter),
         )
 
     @property
     def input_schema(self) -> dict[str, Any]:
         """Return the JSON schema of the tool's arguments."""
-        return self.asked.model_json_schema()
+        return self.input_model.model_json_schema()
 
     @property
     def output_schema(self) -> dict[str, Any]:
         """Return the JSON schema of the tool's result."""
-        return self.answer.json_schema(mode="serialization")
+        return self.output_adapter.json_schema(mode="serialization")
 
     def arguments(self, given: Any) -> dict[str, Any]:
         """Validate the client's arguments and return them as keyword arguments. Raise `Refused` if they are invalid."""
         try:
-            checked = self.asked.model_validate(given)
+            checked = self.input_model.model_validate(given)
         except ValidationError as error:
             raise Refused(self._what_is_wrong(error)) from None
-        return {name: getattr(checked, name) for name in self.asked.model_fields}
+        return {name: getattr(checked, name) for name in self.input_model.model_fields}
 
     def call(self, arguments: dict[str, Any]) -> dict[str, Any]:
         """Call the tool's function and return its result as JSON-compatible data."""
-        answered: dict[str, Any] = self.answer.dump_python(self.function(**arguments), mode="json")
+        answered: dict[str, Any] = self.output_adapter.dump_python(self.function(**arguments), mode="json")
         return answered
 
     def _what_is_wrong(self, error: ValidationError) -> str:
         found: dict[str, str] = {}
         for problem in error.errors(include_url=False, include_input=False, include_context=False):
             name = str(problem["loc"][0]) if problem["loc"] else ""
-            known = name in self.asked.model_fields
+            known = name in self.input_model.model_fields
             text = problem["msg"].removeprefix("Value error, ")
             if problem["type"] == "extra_forbidden":
-                takes = ", ".join(self.asked.model_fields) or "no arguments"
+                takes = ", ".join(self.input_model.model_fields) or "no arguments"
                 text = f"there is no such argument; {self.name} takes {takes}"
             found.setdefault(name if known else "an argument", text[:1].lower() + text[1:])
         return " ".join(f"{name}: {text}." for name, text in found.items())

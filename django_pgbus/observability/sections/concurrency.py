@@ -8,18 +8,26 @@ from django_pgbus.concurrency import stats
 from django_pgbus.observability.families import Metric, Readings, Section
 
 BLOCKED: Final = Metric(
-    "pgbus_concurrency_blocked_executions", "Jobs that are parked (waiting) because their concurrency key is at its limit.", bounded=True
+    "pgbus_concurrency_blocked_executions",
+    "Jobs that are parked (waiting) because their concurrency key is at its limit.",
+    bounded=True,
 )
 BLOCKED_OLDEST: Final = Metric(
-    "pgbus_concurrency_blocked_oldest_age_seconds", "Longest wait of a job parked by a concurrency limit; 0 if there is none."
+    "pgbus_concurrency_blocked_oldest_age_seconds",
+    "Longest wait of a job parked by a concurrency limit; 0 if there is none.",
 )
 SLOTS: Final = Metric("pgbus_concurrency_slots_held", "Concurrency slots in use.", bounded=True)
-AT_LIMIT: Final = Metric("pgbus_concurrency_keys_at_limit", "Concurrency keys whose slots are all in use.", bounded=True)
+AT_LIMIT: Final = Metric(
+    "pgbus_concurrency_keys_at_limit", "Concurrency keys whose slots are all in use.", bounded=True
+)
 FOR_KEYS: Final = Metric(
-    "pgbus_uniqueness_blocked_executions", "Jobs that are parked (waiting) until a uniqueness key is free.", bounded=True
+    "pgbus_uniqueness_blocked_executions",
+    "Jobs that are parked (waiting) until a uniqueness key is free.",
+    bounded=True,
 )
 FOR_KEYS_OLDEST: Final = Metric(
-    "pgbus_uniqueness_blocked_oldest_age_seconds", "Longest wait of a job parked for a uniqueness key; 0 if there is none."
+    "pgbus_uniqueness_blocked_oldest_age_seconds",
+    "Longest wait of a job parked for a uniqueness key; 0 if there is none.",
 )
 
 

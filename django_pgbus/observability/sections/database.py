@@ -27,7 +27,8 @@ TRANSACTION: Final = Metric(
 )
 HELD_BACK: Final = Metric(
     "pgbus_vacuum_held_back_transactions",
-    "Age, in transactions, of the oldest snapshot held by a session, prepared transaction or replication slot. " "Vacuum cannot remove rows that were deleted since then.",
+    "Age, in transactions, of the oldest snapshot held by a session, prepared transaction or replication slot. "
+    "Vacuum cannot remove rows that were deleted since then.",
 )
 
 

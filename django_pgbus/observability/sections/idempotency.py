@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.idempotency import stats
-from django_pgbus.observability.families import Kind, Metric, Readings, Section
+from django_pgbus.observability.families import Metric, MetricKind, Readings, Section
 
 CLAIMS: Final = Metric(
     "pgbus_event_claims",
-    "Claims that idempotent handlers hold on events, by state: running, silent (the worker is unresponsive) or " "completed.",
+    "Claims that idempotent handlers hold on events, by state: running, silent (the worker is unresponsive) or "
+    "completed.",
     ("state",),
     bounded=True,
 )
@@ -17,17 +18,18 @@ SKIPPED: Final = Metric(
     "pgbus_events_skipped_total",
     "Event deliveries that were skipped as duplicates, by reason.",
     ("reason",),
-    Kind.COUNTER,
+    MetricKind.COUNTER,
     bounded=True,
 )
 UNROUTED: Final = Metric(
     "pgbus_events_unrouted",
-    "Events published without a subscribed handler, for topics seen within ARCHIVE_RETENTION. Decreases when a " "topic's record is deleted.",
+    "Events published without a subscribed handler, for topics seen within ARCHIVE_RETENTION. Decreases when a "
+    "topic's record is deleted.",
     bounded=True,
 )
 EVENT_COUNT: Final = Metric(
     "pgbus_event_count",
-    "Events for which no handler ran. Status is `skipped` (with a reason), or `unrouted` if no handler was " "subscribed.",
+    "Events for which no handler ran. Status is `skipped` (with a reason), or `unrouted` if no handler was subscribed.",
     ("status", "reason"),
     bounded=True,
 )

@@ -18,9 +18,14 @@ DEPTH: Final = Metric(
 )
 READY: Final = Metric("pgbus_queue_ready", "Jobs in the queue that a worker can claim now.", QUEUE, bounded=True)
 RUNNING: Final = Metric("pgbus_queue_running", "Jobs in the queue that a worker has claimed.", QUEUE, bounded=True)
-DELAYED: Final = Metric("pgbus_queue_delayed", "Jobs in the queue that are scheduled to run later.", QUEUE, bounded=True)
+DELAYED: Final = Metric(
+    "pgbus_queue_delayed", "Jobs in the queue that are scheduled to run later.", QUEUE, bounded=True
+)
 RETRYING: Final = Metric(
-    "pgbus_queue_retrying", "Delayed jobs in the queue that failed and wait for their next attempt.", QUEUE, bounded=True
+    "pgbus_queue_retrying",
+    "Delayed jobs in the queue that failed and wait for their next attempt.",
+    QUEUE,
+    bounded=True,
 )
 DUE: Final = Metric(
     "pgbus_queue_due",
@@ -36,7 +41,7 @@ OLDEST_READY: Final = Metric(
 )
 OLDEST_DUE: Final = Metric(
     "pgbus_queue_oldest_due_age_seconds",
-    "How long the most overdue delayed job in the queue has been due without becoming ready; 0 if there is " "none.",
+    "How long the most overdue delayed job in the queue has been due without becoming ready; 0 if there is none.",
     QUEUE,
 )
 PAUSED: Final = Metric("pgbus_queue_paused", "1 if the queue is paused, otherwise 0.", QUEUE)

@@ -8,26 +8,27 @@ from typing import Final
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import BOUNDS, Runs
 from django_pgbus.observability import families
-from django_pgbus.observability.families import Histogram, Kind, Metric, Readings, Section
+from django_pgbus.observability.families import Histogram, Metric, MetricKind, Readings, Section
 
 TASK: Final = ("task", "queue")
 OUTCOMES: Final = ("succeeded", "failed", "dead", "snoozed", "superseded", "handed_back")
 
 RUNS: Final = Metric(
     "pgbus_runs_total",
-    "Runs of tasks and event handlers by outcome: succeeded, failed (will be retried), dead (failed " "permanently), snoozed, superseded (lost its lease) or handed_back (requeued at shutdown).",
+    "Runs of tasks and event handlers by outcome: succeeded, failed (will be retried), dead (failed "
+    "permanently), snoozed, superseded (lost its lease) or handed_back (requeued at shutdown).",
     (*TASK, "outcome"),
-    Kind.COUNTER,
+    MetricKind.COUNTER,
 )
-RUN_SECONDS: Final = Metric("pgbus_run_seconds", "Duration of completed runs.", TASK, Kind.HISTOGRAM)
+RUN_SECONDS: Final = Metric("pgbus_run_seconds", "Duration of completed runs.", TASK, MetricKind.HISTOGRAM)
 WAIT_SECONDS: Final = Metric(
-    "pgbus_wait_seconds", "Time from when a job became ready until its run started.", TASK, Kind.HISTOGRAM
+    "pgbus_wait_seconds", "Time from when a job became ready until its run started.", TASK, MetricKind.HISTOGRAM
 )
 
 
 def read(readings: Readings) -> None:
     """Read the run counts and durations of the busiest tasks."""
-    for alike in readings.first(_by_labels(stats.totals(2 * families.MOST_SERIES))):
+    for alike in readings.first(_by_labels(stats.totals(2 * families.MAX_SERIES))):
         task, queue = alike[0].task, alike[0].queue
         for outcome in OUTCOMES:
             readings.set(RUNS, sum(getattr(runs, outcome) for runs in alike), task, queue, outcome)

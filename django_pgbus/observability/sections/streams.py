@@ -17,20 +17,37 @@ SIZE: Final = Metric("pgbus_stream_size_bytes", "Size of the stream's partitions
 OLDEST: Final = Metric(
     "pgbus_stream_oldest_entry_age_seconds", "Age of the oldest entry stored in the stream; 0 if it is empty.", STREAM
 )
-LAG: Final = Metric("pgbus_stream_group_lag_entries", "Number of stream positions that the consumer group has not finished.", GROUP)
+LAG: Final = Metric(
+    "pgbus_stream_group_lag_entries", "Number of stream positions that the consumer group has not finished.", GROUP
+)
 LAG_SECONDS: Final = Metric(
     "pgbus_stream_group_lag_seconds",
     "Age of the oldest entry that the consumer group has not finished; 0 if there is none.",
     GROUP,
 )
-LEASES: Final = Metric("pgbus_stream_group_open_leases", "Ranges of entries that the consumer group's workers have claimed.", GROUP, bounded=True)
-EXCEPTIONS: Final = Metric(
-    "pgbus_stream_group_exceptions", "Entries that the consumer group will retry, or that wait for an earlier failed entry.", GROUP, bounded=True
+LEASES: Final = Metric(
+    "pgbus_stream_group_open_leases",
+    "Ranges of entries that the consumer group's workers have claimed.",
+    GROUP,
+    bounded=True,
 )
-DEAD: Final = Metric("pgbus_stream_group_dead_letters", "Entries that the consumer group failed to handle and will not retry.", GROUP, bounded=True)
+EXCEPTIONS: Final = Metric(
+    "pgbus_stream_group_exceptions",
+    "Entries that the consumer group will retry, or that wait for an earlier failed entry.",
+    GROUP,
+    bounded=True,
+)
+DEAD: Final = Metric(
+    "pgbus_stream_group_dead_letters",
+    "Entries that the consumer group failed to handle and will not retry.",
+    GROUP,
+    bounded=True,
+)
 PAUSED: Final = Metric("pgbus_stream_group_paused", "1 if the consumer group is paused, otherwise 0.", GROUP)
 REFUSING: Final = Metric(
-    "pgbus_stream_group_refusing", "1 if the consumer group is halted because its cursor does not match the stream, otherwise 0.", GROUP
+    "pgbus_stream_group_refusing",
+    "1 if the consumer group is halted because its cursor does not match the stream, otherwise 0.",
+    GROUP,
 )
 
 

@@ -13,13 +13,17 @@ HEALTH: Final = ("health",)
 
 WORKERS: Final = Metric(
     "pgbus_workers",
-    "Worker processes by health: beating (healthy), deaf (polling only), draining (shutting down) or silent " "(no heartbeat for one lease; reported for an hour).",
+    "Worker processes by health: beating (healthy), deaf (polling only), draining (shutting down) or silent "
+    "(no heartbeat for one lease; reported for an hour).",
     HEALTH,
 )
 THREADS: Final = Metric("pgbus_worker_threads", "Jobs that the worker processes can run at once.", HEALTH)
-BUSY: Final = Metric("pgbus_worker_busy_threads", "Jobs that the worker processes were running at their last heartbeat.", HEALTH)
+BUSY: Final = Metric(
+    "pgbus_worker_busy_threads", "Jobs that the worker processes were running at their last heartbeat.", HEALTH
+)
 SUPERSEDED: Final = Metric(
-    "pgbus_worker_superseded_runs", "Jobs that are still running on responsive workers although they have lost their lease."
+    "pgbus_worker_superseded_runs",
+    "Jobs that are still running on responsive workers although they have lost their lease.",
 )
 SILENCE: Final = Metric(
     "pgbus_worker_longest_silence_seconds",
@@ -50,9 +54,7 @@ def read(readings: Readings) -> None:
 
 
 def _alike(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:
-    """
-    Group the active workers by their `--queues` value. Return (one worker, group size), so each value is matched once.
-    """
+    """Group the active workers by their `--queues` value. Return (one worker, group size), so each value is matched once."""
     found: dict[str, list[WorkerStats]] = {}
     for worker in workers:
         if worker.takes_jobs:

@@ -16,7 +16,7 @@ from django_pgbus.queues.stats import Count
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Batch:
+class BatchInfo:
     """
     One batch and the counts of its member jobs. `key` is the uniqueness key that the batch holds until it finishes.
 
@@ -40,7 +40,7 @@ class Batch:
 class Batches:
     """Batches, highest id first. Pass `next` as `before` for the next page; `next` is null on the last page."""
 
-    batches: list[Batch]
+    batches: list[BatchInfo]
     next: int | None
 
 
@@ -49,9 +49,7 @@ def pgbus_batches(
     before: inputs.Before = None,
     limit: inputs.Limit = 20,
 ) -> Batches:
-    """
-    List batches with their total, succeeded, failed and outstanding jobs. With `id`, add the states of unfinished jobs.
-    """
+    """List batches with their job counts. Pass `id` to get one batch and the states of its unfinished jobs."""
     if id is not None:
         return _one(inputs.known_id(id, "batch id"))
     found = stats.newest(inputs.before_of(before), limit + 1)
@@ -70,8 +68,8 @@ def _one(id: int) -> Batches:
     return Batches(batches=[_batch(found[0], standing[id], stats.places(id))], next=None)
 
 
-def _batch(opened: Opened, standing: BatchStats, places: Places | None) -> Batch:
-    return Batch(
+def _batch(opened: Opened, standing: BatchStats, places: Places | None) -> BatchInfo:
+    return BatchInfo(
         id=opened.id,
         description=formatting.name(opened.description),
         opened_at=formatting.known_utc(opened.created_at),

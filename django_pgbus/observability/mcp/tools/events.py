@@ -18,7 +18,7 @@ from django_pgbus.events.stats import Copy, Counts
 from django_pgbus.idempotency import stats as claim_stats
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.observability.mcp.job_status import standing
+from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.tools.jobs import worker_name
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import stats as job_stats
@@ -30,8 +30,8 @@ LISTS: Final[dict[str, Callable[[str, int], list[Copy]]]] = {
     "dead": stats.dead,
     "processed": stats.processed,
 }
-MOST_SUBSCRIPTIONS: Final = 50
-MOST_TOPICS: Final = 20
+MAX_SUBSCRIPTIONS: Final = 50
+MAX_TOPICS: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +54,7 @@ class EventCopy:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Claim:
+class ClaimInfo:
     """
     A record that stops an idempotent handler from handling an event twice. `job` is the job that made the claim.
 
@@ -69,7 +69,7 @@ class Claim:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Subscription:
+class SubscriptionInfo:
     """A handler's subscription to a topic pattern. `served` is true if a running worker serves the handler's queue."""
 
     pattern: str
@@ -80,10 +80,8 @@ class Subscription:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Unrouted:
-    """
-    A topic that was published while no handler was subscribed to it, with the number of events and the latest time.
-    """
+class UnroutedTopicInfo:
+    """A topic that was published while no handler was subscribed to it, with the number of events and the latest time."""
 
     topic: str
     number: Count
@@ -92,58 +90,59 @@ class Unrouted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Events:
-    """
-    Event jobs (`copies`, one per event and handler) and their counts, subscriptions, and topics without a handler.
-    """
+    """Event jobs (`copies`, one per event and handler) and their counts, subscriptions, and topics without a handler."""
 
     counts: Counts
     copies: list[EventCopy]
-    subscriptions: list[Subscription]
-    unrouted: list[Unrouted]
+    subscriptions: list[SubscriptionInfo]
+    unrouted: list[UnroutedTopicInfo]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Event:
-    """
-    One event: its job for each handler (`copies`), their idempotency claims, and its payload (redacted by default).
-    """
+class EventInfo:
+    """One event: its job for each handler (`copies`), their idempotency claims, and its payload (redacted by default)."""
 
     event_id: UUID
     topic: str
     published_at: datetime
     copies: list[EventCopy]
-    claims: list[Claim]
+    claims: list[ClaimInfo]
     payload: str
     redaction: str
 
 
 def pgbus_events(
-    where: Annotated[Where, Field(description="Which event jobs to list: not yet handled, failed permanently, or finished.")] = "pending",
+    where: Annotated[
+        Where, Field(description="Which event jobs to list: not yet handled, failed permanently, or finished.")
+    ] = "pending",
     text: Annotated[
-        inputs.Text, Field(description="Filter by part of a topic or handler path. A full topic also finds the subscriptions that match it.")
+        inputs.Text,
+        Field(
+            description="Filter by part of a topic or handler path. A full topic also finds the subscriptions that match it."
+        ),
     ] = "",
     limit: inputs.Limit = 50,
 ) -> Events:
-    """
-    List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler.
-    """
+    """List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler."""
     situation = job_status.situation()
-    unrouted = claim_stats.unrouted(text, MOST_TOPICS)
+    unrouted = claim_stats.unrouted(text, MAX_TOPICS)
     return Events(
         counts=stats.counts(),
         copies=_copies(LISTS[where](text, limit), situation),
         subscriptions=[
-            Subscription(
+            SubscriptionInfo(
                 pattern=formatting.name(one.pattern),
                 handler=formatting.name(one.handler),
                 queue=formatting.name(one.queue),
                 idempotent=one.idempotent,
                 served=bool(worker_stats.serving(one.queue, situation.workers)),
             )
-            for one in stats.subscriptions(text, MOST_SUBSCRIPTIONS)
+            for one in stats.subscriptions(text, MAX_SUBSCRIPTIONS)
         ],
         unrouted=[
-            Unrouted(topic=formatting.name(one.topic), number=one.number, last_at=formatting.known_utc(one.last_at))
+            UnroutedTopicInfo(
+                topic=formatting.name(one.topic), number=one.number, last_at=formatting.known_utc(one.last_at)
+            )
             for one in unrouted
         ],
     )
@@ -153,23 +152,22 @@ def pgbus_event(
     id: Annotated[inputs.Text, Field(description="The event id (a UUID), as shown in the logs.", min_length=1)],
     *,
     include_payload: inputs.IncludePayload = False,
-) -> Event:
-    """
-    Describe one event: the status of each handler's job, the idempotency claims, and the payload (redacted by default).
-    """
+) -> EventInfo:
+    """Describe one event: each handler's job, the idempotency claims and the payload (redacted by default)."""
     event = inputs.event_id(id)
     copies = stats.copies(event)
     if not copies:
         raise Refused(
-            "There are no jobs for this event id. Either no handler was subscribed to the event's topic, or " "its jobs have finished and were deleted."
+            "There are no jobs for this event id. Either no handler was subscribed to the event's topic, or "
+            "its jobs have finished and were deleted."
         )
-    return Event(
+    return EventInfo(
         event_id=event,
         topic=formatting.name(copies[0].topic or ""),
         published_at=formatting.known_utc(copies[0].enqueued_at),
         copies=_copies(copies, job_status.situation()),
         claims=[
-            Claim(
+            ClaimInfo(
                 handler=formatting.name(one.handler),
                 job=one.message_id,
                 state="completed" if one.completed_at else "silent" if one.silent else "running",
@@ -177,18 +175,18 @@ def pgbus_event(
             )
             for one in claim_stats.claims_of(event)
         ],
-        payload=_payload(copies, tell=payloads.may_tell(include_payload)),
+        payload=_payload(copies, show_payload=payloads.may_show(include_payload)),
         redaction=payloads.why_redacted(include_payload),
     )
 
 
-def _payload(copies: Sequence[Copy], *, tell: bool) -> str:
+def _payload(copies: Sequence[Copy], *, show_payload: bool) -> str:
     """
     Return an event's payload, masking every key that any of its handlers declares as sensitive.
 
     Otherwise a value that one handler hides could be read through another handler's copy of the event.
     """
-    if not tell:
+    if not show_payload:
         return payloads.REDACTED
     hidden: set[str] = set()
     for path in {copy.task for copy in copies}:
@@ -231,7 +229,7 @@ def _copy(copy: Copy, situation: Situation) -> EventCopy:
         reason=copy.note if copy.place == "done" else copy.reason,
         attempts=copy.attempts,
     )
-    stands = standing(row, situation)
+    status = describe_status(row, situation)
     return EventCopy(
         job=copy.id,
         event_id=copy.event_id,
@@ -239,8 +237,8 @@ def _copy(copy: Copy, situation: Situation) -> EventCopy:
         handler=formatting.name(copy.task),
         queue=formatting.name(copy.queue),
         state=row.state,
-        standing=stands.state,
-        reason=stands.reason,
+        standing=status.state,
+        reason=status.reason,
         attempts=copy.attempts,
         worker=worker_name(row, situation),
         published_at=formatting.known_utc(copy.enqueued_at),

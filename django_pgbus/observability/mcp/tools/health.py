@@ -12,10 +12,11 @@ from django_pgbus.worker.stats import Health as WorkerHealth
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Health:
+class HealthInfo:
     """
-    The overall status, the reasons if it is not OK, and the underlying numbers. A number that could not be read is
-    null.
+    The overall status, the reasons if it is not OK, and the underlying numbers.
+
+    A number that could not be read is null.
     """
 
     status: Status
@@ -34,7 +35,7 @@ class Health:
     oldest_transaction_seconds: float | None
 
 
-def pgbus_health() -> Health:
+def pgbus_health() -> HealthInfo:
     """
     Report the overall health as OK, DEGRADED or STALLED, with the reasons.
 
@@ -43,7 +44,7 @@ def pgbus_health() -> Health:
     """
     found = verdict()
     totals, workers = found.totals, found.workers
-    return Health(
+    return HealthInfo(
         status=found.status,
         reasons=[formatting.text_of(reason) for reason in found.reasons],
         checked_at=datetime.now(UTC),

@@ -14,18 +14,20 @@ from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.observability.mcp.job_status import standing
-from django_pgbus.observability.mcp.payloads import Attempt
+from django_pgbus.observability.mcp.job_status import describe_status
+from django_pgbus.observability.mcp.payloads import AttemptInfo
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.stats import Page
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
 Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty for all.")]
-Part = Annotated[inputs.Text, Field(description="Only jobs whose task path or event topic contains this string. Empty for all.")]
+Part = Annotated[
+    inputs.Text, Field(description="Only jobs whose task path or event topic contains this string. Empty for all.")
+]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Listed:
+class JobSummary:
     """
     One job in a list. `standing` is a short status, and `reason` explains it.
 
@@ -60,12 +62,12 @@ class Jobs:
     Each call scans a limited number of rows, so a page can be short or empty even though more jobs match.
     """
 
-    jobs: list[Listed]
+    jobs: list[JobSummary]
     next: int | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Job:
+class JobInfo:
     """
     One job in any state. `standing` is a short status, and `reason` explains it.
 
@@ -102,7 +104,7 @@ class Job:
     batch: int | None
     payload: str
     result: str | None
-    failed_attempts: list[Attempt]
+    failed_attempts: list[AttemptInfo]
     redaction: str
 
 
@@ -121,32 +123,30 @@ def pgbus_jobs(
 def pgbus_dead_letters(
     queue: Queue = "", text: Part = "", before: inputs.Before = None, limit: inputs.Limit = 50
 ) -> Jobs:
-    """
-    List dead letters (jobs that failed permanently), newest first, with the reason, attempts and last error class.
-    """
+    """List dead letters (jobs that failed permanently), newest first, with the reason, attempts and last error class."""
     return _listed(stats.page(["dead"], queue=queue, text=text, before=inputs.before_of(before), most=limit))
 
 
-def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) -> Job:
+def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) -> JobInfo:
     """Describe one job in any state: its status, timestamps, attempts, errors and payload (redacted by default)."""
     job = found(id)
     code = payloads.code_of(job)
     situation = job_status.situation()
-    stands = standing(job, situation)
-    carried = payloads.of_job(job, code, tell=payloads.may_tell(include_payload))
+    status = describe_status(job, situation)
+    carried = payloads.of_job(job, code, show_payload=payloads.may_show(include_payload))
     bound = constraints.readable(job.constraints)
     unique, limit = bound.unique, bound.limit
-    return Job(
+    return JobInfo(
         id=job.id,
         task=formatting.name(job.task),
         code=f"{code.kind}; {'cannot be imported here' if code.missing else 'can be imported here'}",
         queue=formatting.name(job.queue),
         state=job.state,
-        standing=stands.state,
-        reason=stands.reason,
+        standing=status.state,
+        reason=status.reason,
         priority=job.priority,
         attempts=job.attempts,
-        max_attempts=code.most,
+        max_attempts=code.max_attempts,
         delivery=job.delivery,
         enqueued_at=formatting.known_utc(job.enqueued_at),
         in_line_since=formatting.utc(job.since) if job.place == "line" else None,
@@ -174,7 +174,8 @@ def found(given: Any) -> stats.JobDetails:
     job = stats.job(inputs.known_id(given))
     if job is None:
         raise Refused(
-            "There is no job with this id. Either it was never committed, or it has finished and was deleted " "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
+            "There is no job with this id. Either it was never committed, or it has finished and was deleted "
+            "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
         )
     return key_names.masked_jobs([job])[0]
 
@@ -194,15 +195,15 @@ def _masked_or_stored(job: stats.Job) -> str:
     return name if payloads.MASK in name else job.key
 
 
-def _one(job: stats.Job, situation: Situation) -> Listed:
-    stands = standing(job, situation)
-    return Listed(
+def _one(job: stats.Job, situation: Situation) -> JobSummary:
+    status = describe_status(job, situation)
+    return JobSummary(
         id=job.id,
         task=formatting.name(job.task),
         queue=formatting.name(job.queue),
         state=job.state,
-        standing=stands.state,
-        reason=stands.reason,
+        standing=status.state,
+        reason=status.reason,
         priority=job.priority,
         attempts=job.attempts,
         enqueued_at=formatting.known_utc(job.enqueued_at),

@@ -61,7 +61,7 @@ class Locks:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Holder:
+class HolderInfo:
     """
     A job that holds a concurrency slot.
 
@@ -94,7 +94,7 @@ class LimitedKey:
     waiting: int
     silent: int
     silent_since: datetime | None
-    holders: list[Holder]
+    holders: list[HolderInfo]
     parked: Count
     not_due: int
     oldest_wait_seconds: float | None
@@ -174,7 +174,7 @@ def limited_key(key: KeyStats) -> LimitedKey:
         waiting=key.waiting,
         silent=key.silent,
         silent_since=formatting.utc(key.silent_since),
-        holders=[Holder(job=holder.message, lease=holder.lease) for holder in key.holders],
+        holders=[HolderInfo(job=holder.message, lease=holder.lease) for holder in key.holders],
         parked=key.parked,
         not_due=key.not_due,
         oldest_wait_seconds=formatting.rounded(key.oldest),

@@ -48,7 +48,8 @@ class Queues:
 
 
 def pgbus_queues(
-    text: Annotated[inputs.Text, Field(description="Only queues whose name contains this string. Empty for all.")] = "", limit: inputs.Limit = 50
+    text: Annotated[inputs.Text, Field(description="Only queues whose name contains this string. Empty for all.")] = "",
+    limit: inputs.Limit = 50,
 ) -> Queues:
     """List queues with their numbers of ready, running, delayed and dead jobs, their longest wait and their workers."""
     found = [queue for queue in stats.queues() if text.lower() in queue.name.lower()]
@@ -57,13 +58,15 @@ def pgbus_queues(
 
 
 def pgbus_queue(
-    name: Annotated[inputs.Text, Field(description="The queue name. Names of event queues begin with @.", min_length=1)],
+    name: Annotated[
+        inputs.Text, Field(description="The queue name. Names of event queues begin with @.", min_length=1)
+    ],
 ) -> Queue:
     """Describe one queue: its job counts, whether it is paused and by whom, and which workers serve it."""
     found = next((queue for queue in stats.queues() if queue.name == name), None)
     if found is None:
         raise Refused(
-            "There is no queue with this name: no job was ever enqueued to it. Use pgbus_queues to list the " "queues."
+            "There is no queue with this name: no job was ever enqueued to it. Use pgbus_queues to list the queues."
         )
     return _queue(found, worker_stats.workers())
 
@@ -81,7 +84,7 @@ def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Queue:
         next_due_seconds=formatting.rounded(queue.next_due),
         paused_at=formatting.utc(queue.paused_at),
         paused_by=formatting.name(queue.paused_by),
-        workers=[formatting.name(worker.name) for worker in serving[: inputs.MOST_ROWS]],
+        workers=[formatting.name(worker.name) for worker in serving[: inputs.MAX_ROWS]],
     )
 
 

@@ -27,7 +27,7 @@ class SkippedSlots:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Schedule:
+class ScheduleInfo:
     """
     One schedule. It has either `cron` or `every_seconds`. `in_code` is true if @recurring declared it.
 
@@ -63,7 +63,7 @@ class Schedule:
 class Schedules:
     """Schedules, highest id first. Pass `next` as `before` for the next page. `redacted` says why payloads are hidden."""
 
-    schedules: list[Schedule]
+    schedules: list[ScheduleInfo]
     next: int | None
     redacted: str
 
@@ -83,13 +83,13 @@ def pgbus_schedules(
     """
     found = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
     return Schedules(
-        schedules=[_schedule(one, show_payload=payloads.may_tell(include_payload)) for one in found[:limit]],
+        schedules=[_schedule(one, show_payload=payloads.may_show(include_payload)) for one in found[:limit]],
         next=found[limit - 1].id if len(found) > limit else None,
         redacted=payloads.why_redacted(include_payload),
     )
 
 
-def _schedule(stored: ScheduleStats, *, show_payload: bool) -> Schedule:
+def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
     definition = stored.definition
     target, timing = definition.target, definition.timing
     errors = [{"traceback": stored.error}]
@@ -97,7 +97,7 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> Schedule:
         shown = payloads.of_task(definition.payload, None, errors, task=task_at(target.path))
     else:
         shown = payloads.redacted(definition.payload, None, errors)
-    return Schedule(
+    return ScheduleInfo(
         id=stored.id,
         name=formatting.name(definition.name),
         state=stored.state,

@@ -18,11 +18,11 @@ from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import Failed, GroupState, LeaseState, StreamState
 from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 
-MOST_OF_EACH: Final = 20  # leases, and failed entries, returned for one stream
+MAX_ITEMS: Final = 20  # leases, and failed entries, returned for one stream
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Group:
+class GroupInfo:
     """
     One consumer group. It has finished the entries up to position `committed` and claimed those up to `claimed`.
 
@@ -50,7 +50,7 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stream:
+class StreamInfo:
     """
     One stream.
 
@@ -66,7 +66,7 @@ class Stream:
     bytes: int
     partitions: Count
     retention_seconds: float | None
-    groups: list[Group]
+    groups: list[GroupInfo]
     more_groups: bool
 
 
@@ -74,15 +74,16 @@ class Stream:
 class Streams:
     """Streams, ordered by name. `more` is true if the list was truncated."""
 
-    streams: list[Stream]
+    streams: list[StreamInfo]
     more: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Range:
+class RangeInfo:
     """
-    The positions above `low` up to `high`, claimed by a worker. If `lapsed`, the lease expired and any worker may claim
-    them.
+    A range of stream positions that a worker has claimed, from `low` (exclusive) to `high` (inclusive).
+
+    If `lapsed` is true, the lease has expired and any worker may claim the range.
     """
 
     group: str
@@ -95,7 +96,7 @@ class Range:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FailedEntry:
+class FailedEntryInfo:
     """
     A stream entry that failed, or that waits for an earlier failed entry with the same key.
 
@@ -124,15 +125,17 @@ class StreamDetails:
     `kept_for` names the groups that keep old entries from being deleted. `redaction` explains why payloads are hidden.
     """
 
-    stream: Stream
-    leases: list[Range]
-    failed: list[FailedEntry]
+    stream: StreamInfo
+    leases: list[RangeInfo]
+    failed: list[FailedEntryInfo]
     kept_for: list[str]
     redaction: str
 
 
 def pgbus_streams(
-    text: Annotated[inputs.Text, Field(description="Only streams whose name contains this string. Empty for all.")] = "",
+    text: Annotated[
+        inputs.Text, Field(description="Only streams whose name contains this string. Empty for all.")
+    ] = "",
     limit: Annotated[int, Field(ge=1, le=stats.MOST_STREAMS, description="The maximum number of results.")] = 20,
 ) -> Streams:
     """List streams with their head position, size and age, and for each consumer group its lag and what blocks it."""
@@ -146,31 +149,31 @@ def pgbus_stream(
     *,
     include_payload: inputs.IncludePayload = False,
 ) -> StreamDetails:
-    """
-    Describe one stream: its consumer groups, claimed ranges, failed entries, and what blocks a group or retention.
-    """
+    """Describe one stream: its consumer groups, claimed ranges, failed entries, and what blocks a group or retention."""
     stream = stats.named(name)
     if stream is None:
         raise Refused("There is no stream with this name. Use pgbus_streams to list the streams.")
     situation = job_status.situation()
     names = {group.id: group for group in stream.groups}
-    tell = payloads.may_tell(include_payload)
+    show_payload = payloads.may_show(include_payload)
     return StreamDetails(
         stream=_stream(stream, situation),
-        leases=[_lease(lease, names, situation) for lease in stats.leases(names, MOST_OF_EACH)],
+        leases=[_lease(lease, names, situation) for lease in stats.leases(names, MAX_ITEMS)],
         failed=[
-            _failed(stream, failed, names[failed.group], tell=tell) for failed in stats.exceptions(names, MOST_OF_EACH)
+            _failed(stream, failed, names[failed.group], show_payload=show_payload)
+            for failed in stats.exceptions(names, MAX_ITEMS)
         ],
         kept_for=[
-            f"Group {formatting.name(pin.group)} has not handled entries that are past their retention: " f"{pin.partitions:,} partitions with about {pin.entries:,} entries are kept for it."
+            f"Group {formatting.name(pin.group)} has not handled entries that are past their retention: "
+            f"{pin.partitions:,} partitions with about {pin.entries:,} entries are kept for it."
             for pin in stats.pins(stream, stats.partitions(stream))
         ],
         redaction=payloads.why_redacted(include_payload),
     )
 
 
-def _stream(stream: StreamState, situation: Situation) -> Stream:
-    return Stream(
+def _stream(stream: StreamState, situation: Situation) -> StreamInfo:
+    return StreamInfo(
         name=formatting.name(stream.name),
         head=stream.head,
         oldest=stream.oldest,
@@ -184,9 +187,9 @@ def _stream(stream: StreamState, situation: Situation) -> Stream:
     )
 
 
-def _group(stream: StreamState, group: GroupState, situation: Situation) -> Group:
+def _group(stream: StreamState, group: GroupState, situation: Situation) -> GroupInfo:
     followed = group_status.is_followed(stream, group, situation)
-    return Group(
+    return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
         standing=group_status.standing(group, followed=followed),
@@ -206,8 +209,8 @@ def _group(stream: StreamState, group: GroupState, situation: Situation) -> Grou
     )
 
 
-def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situation) -> Range:
-    return Range(
+def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situation) -> RangeInfo:
+    return RangeInfo(
         group=formatting.name(groups[lease.group].name),
         low=lease.low,
         high=lease.high,
@@ -218,10 +221,10 @@ def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situatio
     )
 
 
-def _failed(stream: StreamState, failed: Failed, group: GroupState, *, tell: bool) -> FailedEntry:
+def _failed(stream: StreamState, failed: Failed, group: GroupState, *, show_payload: bool) -> FailedEntryInfo:
     payload, traceback = payloads.REDACTED, payloads.REDACTED if failed.traceback else ""
     consumer, carried = consumer_of(stream.name, group.name, group.handler), None
-    if tell:
+    if show_payload:
         entry = next(iter(stats.failed(stream.id, [failed.id], 1)), None)
         carried = None if entry is None else stats.content(stream.id, entry)
         payload, traceback = payloads.of_entry(
@@ -230,7 +233,7 @@ def _failed(stream: StreamState, failed: Failed, group: GroupState, *, tell: boo
             consumer=consumer,
         )
     sensitive = consumer.sensitive if consumer else ()
-    return FailedEntry(
+    return FailedEntryInfo(
         id=failed.id,
         group=formatting.name(group.name),
         position=failed.position,

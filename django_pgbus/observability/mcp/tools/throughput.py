@@ -17,7 +17,7 @@ Order = Literal["run_seconds", "slowest", "failures", "number"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Ran:
+class RunsInfo:
     """
     Statistics of job runs. `task` or `queue` is empty if the row covers all tasks or all queues.
 
@@ -44,7 +44,7 @@ class Ran:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Step:
+class IntervalInfo:
     """Run counts and 95th percentile times for the interval that starts at `at`."""
 
     at: datetime
@@ -58,15 +58,16 @@ class Step:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Throughput:
     """
-    Run statistics for the time window: `overall`, per task or queue in `rows`, and over time in `series` (oldest
-    first).
+    Statistics of the job runs in the time window.
+
+    `overall` covers all runs, `rows` splits them by task or queue, and `series` by time (oldest first).
     """
 
-    overall: Ran
+    overall: RunsInfo
     runs_per_second: float
-    rows: list[Ran]
+    rows: list[RunsInfo]
     step_seconds: int
-    series: list[Step]
+    series: list[IntervalInfo]
 
 
 def pgbus_throughput(
@@ -89,12 +90,12 @@ def pgbus_throughput(
     rows = stats.by_task(span, limit, order) if of == "tasks" else stats.by_queue(span, limit)
     overall = stats.overall(span)
     return Throughput(
-        overall=_ran(overall),
+        overall=_runs_info(overall),
         runs_per_second=round(sum(stats.rates().values()), 3),
-        rows=[_ran(one) for one in rows],
+        rows=[_runs_info(one) for one in rows],
         step_seconds=span.step,
         series=[
-            Step(
+            IntervalInfo(
                 at=formatting.known_utc(point.at),
                 succeeded=point.succeeded,
                 failed=point.failed,
@@ -107,8 +108,8 @@ def pgbus_throughput(
     )
 
 
-def _ran(runs: Runs) -> Ran:
-    return Ran(
+def _runs_info(runs: Runs) -> RunsInfo:
+    return RunsInfo(
         task=formatting.name(runs.task),
         queue=formatting.name(runs.queue),
         runs=runs.number,

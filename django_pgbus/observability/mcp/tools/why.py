@@ -12,9 +12,9 @@ from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Situation
 from django_pgbus.observability.mcp import actions as mcp_actions
 from django_pgbus.observability.mcp import formatting, inputs, payloads
-from django_pgbus.observability.mcp.actions import Press
-from django_pgbus.observability.mcp.job_status import standing
-from django_pgbus.observability.mcp.payloads import Code
+from django_pgbus.observability.mcp.actions import SuggestedAction
+from django_pgbus.observability.mcp.job_status import describe_status
+from django_pgbus.observability.mcp.payloads import JobCode
 from django_pgbus.observability.mcp.tools.jobs import found, worker_name
 from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of, locked_by
 from django_pgbus.queues import stats as queue_stats
@@ -25,11 +25,11 @@ from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.stats import JobDetails
 from django_pgbus.uniqueness import stats as uniqueness_stats
 
-WAITS: Final = {"ready", "delayed", "parked"}
+WAITING_STATES: Final = {"ready", "delayed", "parked"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Why:
+class WhyAnswer:
     """
     An explanation of a job's state. `answer` is a list of sentences, and the other fields are the facts behind them.
 
@@ -55,15 +55,15 @@ class Why:
     waits_for_key: Lock | None
     waits_for_limit: LimitedKey | None
     holds: list[str]
-    may_press: list[Press]
+    may_press: list[SuggestedAction]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Asked:
+class JobContext:
     """A job and the related data that `pgbus_why` needs, each queried only once."""
 
     job: JobDetails
-    code: Code
+    code: JobCode
     now: Situation
     bound: Constraints
     ahead: Count | None
@@ -78,7 +78,7 @@ class Asked:
         return self.job.queue in self.now.pauses.queues
 
 
-def pgbus_why(id: inputs.Id) -> Why:
+def pgbus_why(id: inputs.Id) -> WhyAnswer:
     """
     Explain why a job is waiting, what blocks it, and which admin actions could help.
 
@@ -86,31 +86,31 @@ def pgbus_why(id: inputs.Id) -> Why:
     uniqueness key or concurrency limit held by other jobs, an unresponsive worker, and code that cannot be imported.
     For a finished job, report how it ended.
     """
-    asked = _asked(found(id))
-    job = asked.job
+    context = _load_context(found(id))
+    job = context.job
     due_in = None if job.due_at is None else (job.due_at - job.now).total_seconds()
-    return Why(
+    return WhyAnswer(
         id=job.id,
         task=formatting.name(job.task),
         queue=formatting.name(job.queue),
         state=job.state,
-        standing=standing(job, asked.now).state,
-        waits=job.state in WAITS,
-        answer=[formatting.text_of(text) for text in _answer(asked) if text],
-        ahead=asked.ahead,
+        standing=describe_status(job, context.now).state,
+        waits=job.state in WAITING_STATES,
+        answer=[formatting.text_of(text) for text in _answer(context) if text],
+        ahead=context.ahead,
         due_at=formatting.utc(job.due_at),
         due_in_seconds=formatting.rounded(due_in),
         next_attempt=_next_attempt(job),
-        max_attempts=asked.code.most,
-        worker=worker_name(job, asked.now),
-        waits_for_key=asked.lock if job.waits_for == "key" else None,
-        waits_for_limit=asked.limit if job.waits_for == "semaphore" else None,
-        holds=asked.holds,
-        may_press=list(_may_press(asked)),
+        max_attempts=context.code.max_attempts,
+        worker=worker_name(job, context.now),
+        waits_for_key=context.lock if job.waits_for == "key" else None,
+        waits_for_limit=context.limit if job.waits_for == "semaphore" else None,
+        holds=context.holds,
+        may_press=list(_suggested_actions(context)),
     )
 
 
-def _asked(job: JobDetails) -> Asked:
+def _load_context(job: JobDetails) -> JobContext:
     bound = constraints.readable(job.constraints)
     ahead = None
     if job.state == "ready":
@@ -132,7 +132,7 @@ def _asked(job: JobDetails) -> Asked:
         name = bound.limit.name if bound.limit and bound.limit.key == slot.key else ""
         holds.append(f"a slot of the key {formatting.name(name or slot.key)}")
     waiting_for = concurrency_stats.waiting_for([lock.key]) if lock else {}
-    return Asked(
+    return JobContext(
         job=job,
         code=payloads.code_of(job),
         now=job_status.situation(),
@@ -148,88 +148,91 @@ def _asked(job: JobDetails) -> Asked:
 # --- the answer ---------------------------------------------------------------------------------------
 
 
-def _answer(asked: Asked) -> Iterator[str]:
-    stands = standing(asked.job, asked.now)
-    yield stands.reason
-    if stands.command:
-        yield f"Start a worker: {stands.command}"
-    match asked.job.state:
+def _answer(context: JobContext) -> Iterator[str]:
+    status = describe_status(context.job, context.now)
+    yield status.reason
+    if status.command:
+        yield f"Start a worker: {status.command}"
+    match context.job.state:
         case "ready":
-            yield from _in_line(asked)
+            yield from _ready(context)
         case "running":
-            yield from _running(asked)
+            yield from _running(context)
         case "delayed":
-            yield from _later(asked)
+            yield from _delayed(context)
         case "parked":
-            yield from _parked(asked)
+            yield from _parked(context)
         case "dead":
-            yield from _dead(asked)
+            yield from _dead(context)
         case _:
-            yield from _ended(asked)
-    if asked.holds and asked.job.state in {*WAITS, "running"}:
-        yield f"The job holds {' and '.join(asked.holds)}."
-    if asked.code.missing and asked.job.state in {*WAITS, "running"}:
+            yield from _ended(context)
+    if context.holds and context.job.state in {*WAITING_STATES, "running"}:
+        yield f"The job holds {' and '.join(context.holds)}."
+    if context.code.missing and context.job.state in {*WAITING_STATES, "running"}:
         yield (
-            f"This process cannot import the {_what(asked.code)} {formatting.name(asked.job.task)}. It may have " "been renamed or removed, or is not deployed yet. If the worker cannot import it either, each " "attempt fails with ImportError."
+            f"This process cannot import the {_what(context.code)} {formatting.name(context.job.task)}. It may have "
+            "been renamed or removed, or is not deployed yet. If the worker cannot import it either, each "
+            "attempt fails with ImportError."
         )
 
 
-def _in_line(asked: Asked) -> Iterator[str]:
-    job, ahead = asked.job, asked.ahead
+def _ready(context: JobContext) -> Iterator[str]:
+    job, ahead = context.job, context.ahead
     if job.since is not None:
-        yield f"The job has been ready for {_for(job.since, job)}, since {formatting.told(job.since)}."
+        yield f"The job has been ready for {_elapsed(job.since, job)}, since {formatting.told(job.since)}."
     if ahead is not None:
         yield (
-            f"Its queue has {formatting.many(ahead, 'job')} ahead of it."
-            if ahead
-            else "The job is next in its queue."
+            f"Its queue has {formatting.many(ahead, 'job')} ahead of it." if ahead else "The job is next in its queue."
         )
-    yield _paused_by(asked)
-    yield _attempt(asked)
+    yield _paused_by(context)
+    yield _attempt(context)
 
 
-def _running(asked: Asked) -> Iterator[str]:
-    job = asked.job
+def _running(context: JobContext) -> Iterator[str]:
+    job = context.job
     if job.started_at is not None:
-        yield f"A worker claimed the job {_for(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
+        yield f"A worker claimed the job {_elapsed(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
     if job.leased_until is not None:
         lapsed = job.leased_until < job.now
-        yield (f"Its lease {'expired' if lapsed else 'expires, unless it is renewed,'} at " f"{formatting.told(job.leased_until)}.")
-    yield _attempt(asked)
+        yield (
+            f"Its lease {'expired' if lapsed else 'expires, unless it is renewed,'} at "
+            f"{formatting.told(job.leased_until)}."
+        )
+    yield _attempt(context)
 
 
-def _later(asked: Asked) -> Iterator[str]:
-    yield _due(asked.job)
-    yield _attempt(asked)
-    yield _paused_by(asked)
+def _delayed(context: JobContext) -> Iterator[str]:
+    yield _due(context.job)
+    yield _attempt(context)
+    yield _paused_by(context)
 
 
-def _parked(asked: Asked) -> Iterator[str]:
-    job = asked.job
+def _parked(context: JobContext) -> Iterator[str]:
+    job = context.job
     if job.since is not None:
-        yield f"The job has been parked for {_for(job.since, job)}, since {formatting.told(job.since)}."
+        yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.told(job.since)}."
     yield _due(job)
     if job.waits_for == "key":
-        yield from _behind_lock(asked)
+        yield from _behind_lock(context)
     else:
-        yield from _behind_limit(asked)
-    if asked.ahead:
-        yield f"This key has {formatting.many(asked.ahead, 'parked job')} ahead of it."
-    yield _paused_by(asked)
-    yield _attempt(asked)
+        yield from _behind_limit(context)
+    if context.ahead:
+        yield f"This key has {formatting.many(context.ahead, 'parked job')} ahead of it."
+    yield _paused_by(context)
+    yield _attempt(context)
 
 
-def _behind_lock(asked: Asked) -> Iterator[str]:
-    lock = asked.lock
+def _behind_lock(context: JobContext) -> Iterator[str]:
+    lock = context.lock
     if lock is None:
-        yield f"The uniqueness key {_key(asked)} is free now. A worker will queue the job within a minute."
+        yield f"The uniqueness key {_key(context)} is free now. A worker will queue the job within a minute."
         return
     held = f"for {formatting.age(lock.held_seconds)}"
     yield f"The uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}) {held}."
 
 
-def _behind_limit(asked: Asked) -> Iterator[str]:
-    limit = asked.limit
+def _behind_limit(context: JobContext) -> Iterator[str]:
+    limit = context.limit
     if limit is None:
         return
     if not limit.value:
@@ -240,10 +243,11 @@ def _behind_limit(asked: Asked) -> Iterator[str]:
     if limit.silent:
         since = f" since {formatting.told(limit.silent_since)}" if limit.silent_since else ""
         yield (
-            f"No heartbeat{since} from {formatting.many(limit.silent, 'slot holder')}. The slot is freed " "automatically after the timeout set for the limit, or immediately with the Release action."
+            f"No heartbeat{since} from {formatting.many(limit.silent, 'slot holder')}. The slot is freed "
+            "automatically after the timeout set for the limit, or immediately with the Release action."
         )
-    if asked.held_by:
-        yield f"No parked job of this key can start until the transaction of {asked.held_by} ends."
+    if context.held_by:
+        yield f"No parked job of this key can start until the transaction of {context.held_by} ends."
 
 
 def _holders(limit: LimitedKey) -> Iterator[str]:
@@ -253,25 +257,29 @@ def _holders(limit: LimitedKey) -> Iterator[str]:
         yield f"and {others:,} more"
 
 
-def _dead(asked: Asked) -> Iterator[str]:
-    job = asked.job
+def _dead(context: JobContext) -> Iterator[str]:
+    job = context.job
     if job.ended_at is not None:
         after = formatting.many(job.attempts, "attempt")
-        yield f"The job became a dead letter {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}, after {after}."
-    errors = payloads.of_job(job, asked.code, tell=False).attempts
+        yield (
+            f"The job became a dead letter {_elapsed(job.ended_at, job)} ago, "
+            f"at {formatting.told(job.ended_at)}, after {after}."
+        )
+    errors = payloads.of_job(job, context.code, show_payload=False).attempts
     if errors and errors[0].exception:
         yield f"Its last error was {errors[0].exception}."
-    lock = asked.lock
+    lock = context.lock
     if lock is not None and (lock.holder != job.id or lock.holder_kind == "batch"):
         yield (
-            f"Its uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}). The " f"job cannot be redriven until that {lock.holder_kind} has ended."
+            f"Its uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}). The "
+            f"job cannot be redriven until that {lock.holder_kind} has ended."
         )
 
 
-def _ended(asked: Asked) -> Iterator[str]:
-    job = asked.job
+def _ended(context: JobContext) -> Iterator[str]:
+    job = context.job
     if job.ended_at is not None:
-        yield f"The job ended {_for(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
+        yield f"The job ended {_elapsed(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
 
 
 def _due(job: JobDetails) -> str:
@@ -282,10 +290,10 @@ def _due(job: JobDetails) -> str:
     return f"The job {when}, at {formatting.told(job.due_at)}."
 
 
-def _attempt(asked: Asked) -> str:
-    job = asked.job
+def _attempt(context: JobContext) -> str:
+    job = context.job
     nth = _next_attempt(job)
-    most = "" if asked.code.most is None else f" of {asked.code.most}"
+    most = "" if context.code.max_attempts is None else f" of {context.code.most}"
     if job.state == "running":
         return f"This is attempt {nth}{most}."
     return f"The next run is attempt {nth}{most}." if job.attempts else ""
@@ -295,53 +303,53 @@ def _next_attempt(job: JobDetails) -> int | None:
     """Return the number of the current or next attempt. A running job's attempt was counted when it was claimed."""
     if job.state == "running":
         return job.attempts
-    return job.attempts + 1 if job.state in WAITS else None
+    return job.attempts + 1 if job.state in WAITING_STATES else None
 
 
-def _paused_by(asked: Asked) -> str:
-    pause = asked.now.pauses.queues.get(asked.job.queue)
+def _paused_by(context: JobContext) -> str:
+    pause = context.now.pauses.queues.get(context.job.queue)
     if pause is None:
         return ""
     by = f" by {formatting.name(pause.by)}" if pause.by else ""
-    return f"Queue {formatting.name(asked.job.queue)} was paused{by} at {formatting.told(pause.at)}."
+    return f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.told(pause.at)}."
 
 
-def _key(asked: Asked) -> str:
-    return formatting.name(asked.bound.name_of(asked.job.key))
+def _key(context: JobContext) -> str:
+    return formatting.name(context.bound.name_of(context.job.key))
 
 
-def _for(since: datetime, job: JobDetails) -> str:
+def _elapsed(since: datetime, job: JobDetails) -> str:
     return formatting.age((job.now - since).total_seconds())
 
 
-def _what(code: Code) -> str:
+def _what(code: JobCode) -> str:
     return {"event": "event handler", "entry of a stream": "stream consumer"}.get(code.kind, code.kind)
 
 
 # --- suggested admin actions ------------------------------------------
 
 
-def _may_press(asked: Asked) -> Iterator[Press]:
-    job = asked.job
-    if asked.paused and job.state in WAITS:
+def _suggested_actions(context: JobContext) -> Iterator[SuggestedAction]:
+    job = context.job
+    if context.paused and job.state in WAITING_STATES:
         yield mcp_actions.RESUME
     if job.state == "parked" and job.due_at is None:
-        yield from _may_press_about_key(asked)
+        yield from _actions_for_key(context)
     if job.due_at is not None and job.due_at > job.now:
         yield mcp_actions.RUN_NOW
     if job.state == "running" and not job.discard_requested:
         yield mcp_actions.HAND_BACK
-    if job.state in {*WAITS, "running"}:
+    if job.state in {*WAITING_STATES, "running"}:
         yield mcp_actions.DISCARD
     if job.state == "dead":
         yield mcp_actions.REDRIVE
         yield mcp_actions.DISCARD_DEAD
 
 
-def _may_press_about_key(asked: Asked) -> Iterator[Press]:
-    if asked.job.waits_for == "semaphore":
-        if asked.limit is not None and asked.limit.value:
+def _actions_for_key(context: JobContext) -> Iterator[SuggestedAction]:
+    if context.job.waits_for == "semaphore":
+        if context.limit is not None and context.limit.value:
             yield mcp_actions.RELEASE
         yield mcp_actions.DISCARD_PARKED
-    elif asked.lock is not None:
+    elif context.lock is not None:
         yield mcp_actions.DISCARD_LOCK

@@ -12,7 +12,7 @@ from django_pgbus.worker.stats import Health
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Worker:
+class WorkerInfo:
     """
     One worker process.
 
@@ -44,7 +44,7 @@ class Worker:
 class Workers:
     """Worker processes, ordered by name. `more` is true if the list was truncated."""
 
-    workers: list[Worker]
+    workers: list[WorkerInfo]
     more: bool
 
 
@@ -53,7 +53,7 @@ def pgbus_workers(limit: inputs.Limit = 50) -> Workers:
     found = stats.workers()
     return Workers(
         workers=[
-            Worker(
+            WorkerInfo(
                 id=one.id,
                 name=formatting.name(one.name),
                 host=formatting.name(one.host),
