@@ -12,7 +12,7 @@ import pytest
 
 from django_pgbus.models import Election
 from django_pgbus.observability import appsignal, families, metrics
-from django_pgbus.observability.families import Kind, Metric, Readings, Section
+from django_pgbus.observability.families import Metric, MetricKind, Readings, Section
 from django_pgbus.observability.sections import SECTIONS
 from tests.admin import rows
 from tests.insights.rows import a_row
@@ -22,7 +22,7 @@ from tests.sessions import execute
 
 pytestmark = COMMITTED
 
-RUNS = Metric("pgbus_things_total", "Things.", ("task",), Kind.COUNTER)
+RUNS = Metric("pgbus_things_total", "Things.", ("task",), MetricKind.COUNTER)
 
 
 class Minute:
@@ -100,7 +100,9 @@ def test_every_gauge_of_the_scrape_is_set(minute: Minute) -> None:
     rows.a_message(queue="mail")
     appsignal.probe(None)
     found = Scraped()
-    names = {name for name, family in found.families.items() if family.metric.kind is Kind.GAUGE and family.samples}
+    names = {
+        name for name, family in found.families.items() if family.metric.kind is MetricKind.GAUGE and family.samples
+    }
     assert names <= {key[0] for key in minute.gauges}
     assert minute.gauges["pgbus_queue_depth", "mail"] == 1
 
@@ -162,7 +164,7 @@ def test_what_could_not_be_read_at_first_is_where_counting_begins(minute: Minute
 def test_what_may_have_been_left_out_is_where_counting_begins(
     minute: Minute, things: dict[str, int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(families, "MOST_SERIES", 1)
+    monkeypatch.setattr(families, "MAX_SERIES", 1)
     for queue in "ab":
         rows.a_message(queue=queue)
     state = appsignal.probe(None)

@@ -123,7 +123,7 @@ def test_a_standby_is_a_failure(monitor: Client, monkeypatch: pytest.MonkeyPatch
 
 @IN_TRANSACTIONS
 def test_a_database_that_hangs_is_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "STATEMENT_TAKES", 50)
+    monkeypatch.setattr(health, "STATEMENT_TIMEOUT_MS", 50)
     with sessions() as other:
         other.open()
         other.sql("LOCK TABLE pgbus_workers IN ACCESS EXCLUSIVE MODE")

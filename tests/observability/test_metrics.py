@@ -268,7 +268,7 @@ def test_which_version_answers() -> None:
 
 @pytest.mark.django_db
 def test_more_series_than_there_is_room_for_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(families, "MOST_SERIES", 3)
+    monkeypatch.setattr(families, "MAX_SERIES", 3)
     for name in "abcde":
         rows.a_message(queue=name)
     found = Scraped()
@@ -324,7 +324,7 @@ def test_metrics_are_declared_once_and_named_as_is_usual() -> None:
     for metric in declared:
         assert metric.name.startswith("pgbus_")
         assert metric.help.endswith(".")
-        assert metric.name.endswith("_total") == (metric.kind is families.Kind.COUNTER)
+        assert metric.name.endswith("_total") == (metric.kind is families.MetricKind.COUNTER)
         assert not set(metric.labels) & {"key", "argument", "arguments", "pid", "id"}
 
 
@@ -370,7 +370,7 @@ def test_all_sections_see_the_same_instant(monkeypatch: pytest.MonkeyPatch) -> N
 
 @COMMITTED
 def test_a_look_cannot_write() -> None:
-    with pytest.raises(InternalError, match="read-only"), snapshot.look():
+    with pytest.raises(InternalError, match="read-only"), snapshot.open_snapshot():
         rows.a_message()
 
 
@@ -414,7 +414,7 @@ def test_a_section_that_fails_leaves_out_its_own(
 ) -> None:
     whole = Scraped()
     if fault is hangs:  # the timeout applies to the other sections too, so it must allow for a busy machine
-        monkeypatch.setattr(snapshot, "STATEMENT_TAKES", 400)
+        monkeypatch.setattr(snapshot, "STATEMENT_TIMEOUT_MS", 400)
     broken(monkeypatch, name, fault)
     found = Scraped()
     assert found.up() == {**dict.fromkeys(NAMES, 1), name: 0}
@@ -430,14 +430,14 @@ def test_a_section_has_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
         while True:
             Statement(sql="SELECT 1 AS one").rows()
 
-    monkeypatch.setattr(snapshot, "PART_TAKES", 0.05)
+    monkeypatch.setattr(snapshot, "SECTION_TIMEOUT_SECONDS", 0.05)
     broken(monkeypatch, "events", asks_for_ever)
     assert Scraped().up()["events"] == 0
 
 
 @pytest.mark.django_db
 def test_when_the_time_is_used_up_the_rest_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshot, "LOOK_TAKES", -1.0)
+    monkeypatch.setattr(snapshot, "SCRAPE_TIMEOUT_SECONDS", -1.0)
     found = Scraped()
     assert found.up() == dict.fromkeys(NAMES, 0)
     assert found.value("pgbus_build_info", __version__) == 1

@@ -13,7 +13,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as open_metrics
 from prometheus_client.parser import text_string_to_metric_families as plain_text
 
-from django_pgbus.observability.families import Kind
+from django_pgbus.observability.families import MetricKind
 from django_pgbus.observability.metrics import declared
 from django_pgbus.observability.prometheus import PgbusCollector, exposition
 from tests.admin import rows
@@ -68,7 +68,7 @@ def test_every_family_is_there_and_of_its_kind(monitor: Client, accept: str) -> 
     found = parsed(monitor, accept)
     for family in declared():
         metric = family.metric
-        name = metric.name.removesuffix("_total") if metric.kind is Kind.COUNTER else metric.name
+        name = metric.name.removesuffix("_total") if metric.kind is MetricKind.COUNTER else metric.name
         assert found[name].type == metric.kind.value, name
         assert found[name].documentation == metric.help
 

@@ -162,7 +162,7 @@ def test_no_tool_of_the_mcp_server_tells_it(told: list[str], settings: Any) -> N
     given |= {"pgbus_job": jobs, "pgbus_why": jobs}
     for allowed, tool in product((False, True), TOOLS):
         settings.PGBUS = {"MCP_PAYLOADS": allowed}
-        has_payload = "include_payload" in TOOLS[tool].asked.model_fields
+        has_payload = "include_payload" in TOOLS[tool].input_model.model_fields
         payloads = [{"include_payload": False}, {"include_payload": True}] if has_payload else [{}]
         for question, payload in product(given.get(tool, [{}]), payloads):
             assert not leaks(json.dumps(ask(tool, **question, **payload)), (tool, allowed, payload))

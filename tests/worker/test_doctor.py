@@ -30,13 +30,13 @@ from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
 
-SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.LOOKS}
+SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.CHECKS}
 
 
 # --- the command --------------------------------------------------------------------------------------
 
 
-def test_a_healthy_system_is_one_line_for_each_look(healthy, monkeypatch):
+def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
     monkeypatch.setattr(settings, "RULES", ())  # of a server that need not be durable
     message()
     out = StringIO()
@@ -49,11 +49,11 @@ def test_a_healthy_system_is_one_line_for_each_look(healthy, monkeypatch):
         "routing: all models are read and written on alias 'default'",
         "tables: ",
         "notifications: arrive on alias 'default'",
-        f"workers: 1 alive, all of version {django_pgbus.__version__}",
-        "queues: 1 living workers, 1 queues with work served",
-        "tasks: all 1 that wait",
+        f"workers: 1 running, all of version {django_pgbus.__version__}",
+        "queues: 1 running worker(s), serving 1 queue(s) with jobs",
+        "tasks: all 1 task(s) with waiting jobs",
         "autovacuum: on",
-        "may do what a worker does",
+        "has all privileges that a worker needs",
     ):
         assert text in out.getvalue()
 
@@ -90,7 +90,7 @@ def test_a_warning_is_no_exit_code(healthy, monkeypatch):
     message()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
-    assert "warn  queues: 'default' is paused, 1 jobs wait" in out.getvalue()
+    assert "warn  queues: 'default' is paused, 1 job(s) waiting" in out.getvalue()
 
 
 def test_what_cannot_be_looked_at_says_so_and_the_rest_is_looked_at(healthy, monkeypatch):
@@ -98,10 +98,10 @@ def test_what_cannot_be_looked_at_says_so_and_the_rest_is_looked_at(healthy, mon
         yield Finding(Grade.OK, "queues", "so far")
         raise ValueError("out of order\nand more")
 
-    monkeypatch.setitem(doctor.LOOKS, "queues", breaks)
+    monkeypatch.setitem(doctor.CHECKS, "queues", breaks)
 
     found = list(doctor.examine())
-    assert Finding(Grade.FAIL, "queues", "could not be looked at: out of order") in found
+    assert Finding(Grade.FAIL, "queues", "the check could not run: out of order") in found
     assert Finding(Grade.OK, "queues", "so far") in found
     assert [one for one in found if one.subject == "transactions"]
 
@@ -122,7 +122,7 @@ def test_a_database_that_cannot_be_reached_is_one_line_and_the_exit_code():
     )
 
     assert done.returncode == 1, done.stderr
-    assert "fail  database: alias 'default' cannot be reached" in done.stdout
+    assert "fail  database: cannot connect to alias 'default'" in done.stdout
     assert "Traceback" not in done.stderr
 
 
@@ -181,7 +181,7 @@ def test_a_queue_with_work_and_no_living_worker_fails(healthy):
     Worker.objects.filter(pk=gone.pk).update(beat_at=gone.started_at - timedelta(minutes=5))
 
     found = complaint("queues", "mail")
-    assert (found.grade, found.text) == (Grade.FAIL, "'mail' has 1 jobs and no living worker")
+    assert (found.grade, found.text) == (Grade.FAIL, "'mail' has 1 job(s) and no running worker")
     assert "--queues 'mail'" in found.remedy
 
 
@@ -201,9 +201,10 @@ def test_a_queue_that_is_a_slip_of_the_pen_is_named_with_the_right_one(healthy):
     message(queue="shard2")
 
     assert (
-        complaint("queues", "mails").text == "'mails' has 1 jobs and no living worker; 'mail', one letter away, has one"
+        complaint("queues", "mails").text
+        == "'mails' has 1 job(s) and no running worker; did you mean 'mail', which has one?"
     )
-    assert complaint("queues", "shard2").text == "'shard2' has 1 jobs and no living worker"
+    assert complaint("queues", "shard2").text == "'shard2' has 1 job(s) and no running worker"
 
 
 @pytest.mark.parametrize(
@@ -233,8 +234,8 @@ def test_a_paused_queue_and_a_deaf_worker_are_named(healthy):
     worker_row(name="deaf one", listening=False)
     QueueState.objects.create(queue="mail", paused_at="2026-01-01T00:00Z", paused_by="ann")
 
-    assert complaint("queues", "mail").text == "'mail' is paused by ann, 1 jobs wait"
-    assert "hear no notifications" in complaint("workers", "deaf one").text
+    assert complaint("queues", "mail").text == "'mail' is paused by ann, 1 job(s) waiting"
+    assert "not receiving notifications" in complaint("workers", "deaf one").text
 
 
 def test_workers_of_two_versions_are_named(healthy):
@@ -256,7 +257,7 @@ def test_workers_that_need_more_connections_than_there_are(healthy):
     worker_row(name="greedy", capacity=100_000)
 
     found = complaint("connections", "max_connections")
-    assert found.text.startswith(f"2 living workers use up to {100_001 + 2 * server.BESIDE_ITS_THREADS}")
+    assert found.text.startswith(f"2 running worker(s) need up to {100_001 + 2 * server.EXTRA_CONNECTIONS_PER_WORKER}")
 
 
 def test_connections_that_are_nearly_used_up(healthy, monkeypatch):
@@ -274,8 +275,8 @@ def test_a_task_that_no_longer_exists_fails_with_how_many_wait(healthy):
     Delayed.objects.create(queue="q", task="nowhere.at.all", payload="{}", due_at="2099-01-01T00:00Z")
 
     gone, nowhere = complaint("tasks", "tests.jobs.gone"), complaint("tasks", "nowhere.at.all")
-    assert gone.text.startswith("tests.jobs.gone waits (3 jobs) and cannot be imported: ")
-    assert nowhere.text.startswith("nowhere.at.all waits (1 jobs) and cannot be imported: ")
+    assert gone.text.startswith("tests.jobs.gone has 3 waiting job(s) and cannot be imported: ")
+    assert nowhere.text.startswith("nowhere.at.all has 1 waiting job(s) and cannot be imported: ")
     assert gone.grade is nowhere.grade is Grade.FAIL
 
 
@@ -288,18 +289,18 @@ def test_code_that_exits_when_it_is_imported_ends_no_look(healthy):
 
 
 def test_many_paths_that_no_longer_exist_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(workload, "MOST_NAMED", 2)
+    monkeypatch.setattr(workload, "MAX_FINDINGS", 2)
     for number in range(5):
         message(task=f"tests.jobs.gone{number}")
 
     found = [one.text for one in complaints()]
     assert len(found) == 3
-    assert found[-1] == "3 more paths wait and cannot be imported, 3 jobs"
+    assert found[-1] == "3 more tasks cannot be imported; they have 3 waiting job(s)"
 
 
 def test_a_subscription_that_this_code_cannot_serve_is_named(healthy):
     Subscription.objects.create(handler="shop.handlers.gone", pattern="a", queue="@events", regex="^a$")
 
     found = complaint("events", "shop.handlers.gone")
-    assert "shop.handlers.gone is subscribed, and this code does not have it" in found.text
+    assert "shop.handlers.gone is subscribed, but does not exist in this code" in found.text
     assert "--unbind shop.handlers.gone" in found.remedy

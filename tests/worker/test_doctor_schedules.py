@@ -21,7 +21,7 @@ def empty_registry():
 
 
 def grades():
-    found = list(schedules.look())
+    found = list(schedules.check())
     assert all(finding.remedy for finding in found if finding.where)
     return {finding.where: finding.grade for finding in found}
 
@@ -40,7 +40,7 @@ def test_late_and_failing_schedules_and_missing_tasks_fail():
     schedule_row("renamed", task="tests.jobs.gone")
     schedule_row("exits", task="tests.admin.exits.on_import")
     assert grades() == dict.fromkeys(["late", "failing", "tests.jobs.gone", "tests.admin.exits.on_import"], Grade.FAIL)
-    assert "secret" not in repr(list(schedules.look()))
+    assert "secret" not in repr(list(schedules.check()))
 
 
 def test_findings_are_limited(monkeypatch):
@@ -64,10 +64,10 @@ def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeyp
 
 def test_the_connection_budget_includes_the_scheduler():
     worker_row(capacity=100_000)
-    needed = 100_000 + server.BESIDE_ITS_THREADS
-    assert str(needed) in next(server.room()).text
+    needed = 100_000 + server.EXTRA_CONNECTIONS_PER_WORKER
+    assert str(needed) in next(server.connection_limits()).text
     schedule_row("any")
-    assert str(needed + 1) in next(server.room()).text
+    assert str(needed + 1) in next(server.connection_limits()).text
 
 
 @pytest.mark.django_db(transaction=True)

@@ -224,7 +224,7 @@ def test_a_sequence_that_hands_out_what_is_old_is_named(healthy, name, change, b
 def test_a_sequence_that_is_missing_is_named(healthy):
     execute("ALTER SEQUENCE pgbus_position RENAME TO gone")
     try:
-        assert "nothing can be enqueued" in complaint("sequences", "pgbus_position").text
+        assert "no job can be enqueued" in complaint("sequences", "pgbus_position").text
     finally:
         execute("ALTER SEQUENCE gone RENAME TO pgbus_position")
 
@@ -234,9 +234,7 @@ def test_ids_that_are_taken_are_seen(healthy):
     execute("SELECT setval('pgbus_task_id', %s)", [id - 1])
 
     found = complaint("sequences", "pgbus_task_id")
-    assert (
-        found.text == f"pgbus_task_id is at {id - 1}, and {id} is taken: what it hands out next was handed out before"
-    )
+    assert found.text == f"pgbus_task_id is at {id - 1}, but {id} is already in use: it will return duplicate numbers"
     mended(found.remedy.split(";")[0])
     assert message().id > id
 
@@ -254,7 +252,7 @@ def test_numbers_of_rows_that_are_taken_are_seen(healthy):
     where = "pgbus_subscriptions_id_seq"
     try:
         assert complaint("sequences", where).text.endswith(
-            "10000000 is taken: what it hands out next was handed out before"
+            "10000000 is already in use: it will return duplicate numbers"
         )
     finally:
         Subscription.objects.all().delete()

@@ -24,14 +24,14 @@ pytestmark = pytest.mark.needs_session("the doctor has something to say about a 
 @pytest.mark.parametrize(
     ("setting", "value", "grade", "text"),
     [
-        ("track_activities", "off", Grade.WARN, "nobody can see which transaction"),
-        ("track_counts", "off", Grade.FAIL, "autovacuum never learns"),
-        ("default_transaction_read_only", "on", Grade.FAIL, "are refused"),
+        ("track_activities", "off", Grade.WARN, "cannot see which transaction"),
+        ("track_counts", "off", Grade.FAIL, "autovacuum cannot detect"),
+        ("default_transaction_read_only", "on", Grade.FAIL, "cannot be enqueued or claimed"),
         ("statement_timeout", "1s", Grade.WARN, "is 1000 ms"),
         ("lock_timeout", "100", Grade.WARN, "is 100 ms"),
         ("idle_in_transaction_session_timeout", "5s", Grade.WARN, "is 5000 ms"),
         ("transaction_timeout", "30s", Grade.WARN, "is 30000 ms"),
-        ("jit_above_cost", "0", Grade.WARN, "compiled"),
+        ("jit_above_cost", "0", Grade.WARN, "compiles"),
     ],
 )
 def test_a_setting_that_is_in_the_way_is_named(healthy, session_options, setting, value, grade, text):
@@ -142,7 +142,7 @@ def as_reader(session_options):
 def test_a_role_that_may_all_has_nothing_to_complain_about(healthy, as_reader):
     assert complaints() == []
     (said,) = [one.text for one in findings("permissions")]
-    assert said.startswith(f"the role {ROLE} may do what a worker does; of the sessions of other roles")
+    assert said.startswith(f"role {ROLE} has all privileges that a worker needs; it cannot see the age of other roles")
 
 
 def test_what_a_role_may_not_is_named_with_the_grant(healthy, as_reader):
@@ -150,8 +150,8 @@ def test_what_a_role_may_not_is_named_with_the_grant(healthy, as_reader):
     execute(f"REVOKE ALL ON SEQUENCE pgbus_task_id FROM {ROLE}")
 
     table, sequence = complaint("permissions", "pgbus_messages"), complaint("permissions", "pgbus_task_id")
-    assert table.text == f"the role {ROLE} may not UPDATE, DELETE on pgbus_messages"
-    assert sequence.text == f"the role {ROLE} may not USAGE on pgbus_task_id"
+    assert table.text == f"role {ROLE} lacks UPDATE, DELETE on pgbus_messages"
+    assert sequence.text == f"role {ROLE} lacks USAGE on pgbus_task_id"
     execute(table.remedy)
     execute(sequence.remedy)
     assert complaints() == []
@@ -172,7 +172,7 @@ def test_a_log_that_belongs_to_another_role_is_named(healthy, as_reader):
     execute(f"GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO {ROLE}")
     found = complaint("permissions", f"pgbus_stream_{ledger.id()}")
     assert found.grade is Grade.WARN
-    assert "neither made ahead nor dropped" in found.text
+    assert "cannot create or drop its partitions" in found.text
 
 
 def test_our_own_connection_is_left_as_it_was(healthy):

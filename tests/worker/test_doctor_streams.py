@@ -67,9 +67,9 @@ def claim(group: str = "totals", limit: int = 100) -> Claimer:
 def test_what_is_as_it_should_be_is_one_line(look: Look) -> None:
     a_stream(entries=3)
     a_group()
-    grade, said = only(look(), "streams, ")
+    grade, said = only(look(), "stream(s), ")
     assert grade == Grade.OK
-    assert "1 groups, at most 3 positions behind" in said
+    assert "1 group(s), at most 3 positions behind" in said
 
 
 @pytest.mark.parametrize("follows", ["", "ledger/total", "other/totals, ledger/mail"])
@@ -78,9 +78,9 @@ def test_a_group_that_nobody_follows_is_named(look: Look, follows: str) -> None:
     a_group()
     grade, said = only(look(follows), "ledger/totals")
     assert grade == Grade.FAIL
-    assert "is 3 positions behind, and no living worker follows it" in said
+    assert "is 3 positions behind, and no running worker consumes it" in said
     assert "runworker --streams ledger/totals" in said
-    assert only(look("ledger/mail, ledger/totals"), "streams, ")[0] == Grade.OK
+    assert only(look("ledger/mail, ledger/totals"), "stream(s), ")[0] == Grade.OK
 
 
 def test_no_streams_at_all(look: Look) -> None:
@@ -91,8 +91,8 @@ def test_a_stream_that_was_not_made_is_named(look: Look) -> None:
     Stream("forgotten")
     grade, said = only(look(), "forgotten")
     assert grade == Grade.FAIL
-    assert "is declared, and not in the database" in said
-    assert "Run migrate" in said
+    assert "is declared in code but does not exist in the database" in said
+    assert "Run `manage.py migrate`" in said
 
 
 def test_a_log_that_the_proof_cannot_rest_on_is_named(look: Look) -> None:
@@ -100,7 +100,7 @@ def test_a_log_that_the_proof_cannot_rest_on_is_named(look: Look) -> None:
     execute(f"ALTER SEQUENCE {log(ledger)}_position CACHE 10")
     grade, said = only(look(), "CACHE 10")
     assert grade == Grade.FAIL
-    assert "claim nothing" in said
+    assert "handle no entries" in said
 
 
 def test_partitions_that_are_missing_are_named(look: Look) -> None:
@@ -115,9 +115,9 @@ def test_a_group_that_refuses_is_named_with_the_way_out(look: Look) -> None:
     a_stream(entries=3)
     a_group()
     Cursor.objects.update(epoch="another/1")
-    grade, said = only(look(), "refuses")
+    grade, said = only(look(), "is halted")
     assert grade == Grade.FAIL
-    assert "ledger/totals refuses to work: the cursor does not match the stream" in said
+    assert "ledger/totals is halted: the cursor does not match the stream" in said
     assert "--repair-cursor ledger/totals" in said
 
 
@@ -136,18 +136,18 @@ def test_a_group_that_no_worker_has_ever_followed_is_named(look: Look) -> None:
     consume("ledger", group="mail")(nothing)
     grade, said = only(look(), "ledger/mail")
     assert grade == Grade.WARN
-    assert "ledger/mail is declared, and no worker has ever followed it" in said
+    assert "ledger/mail is declared, but no worker has ever run it" in said
     assert "manage.py runworker --streams ledger/mail" in said
     assert not [said for _, said in look("ledger/mail") if "ledger/mail" in said], "a worker is about to write it"
     a_group(group="mail")
-    assert not [said for _, said in look() if "ever followed" in said]
+    assert not [said for _, said in look() if "ever run it" in said]
 
 
 def test_a_stream_that_is_read_and_that_nobody_declares_is_named(look: Look) -> None:
     a_group(stream="legder", group="typo")
     grade, said = only(look(), "legder is read")
     assert grade == Grade.WARN
-    assert 'legder is read by legder/typo, and no Stream("legder") is in this code' in said
+    assert 'legder is read by legder/typo, but this code has no Stream("legder")' in said
     Stream("legder")
     assert not [said for _, said in look() if "is read by" in said]
 
@@ -157,7 +157,7 @@ def test_of_many_groups_the_first_are_looked_at_and_that_is_said(look: Look, mon
     a_stream()
     for name in ("mail", "totals"):
         a_group(group=name)
-    assert "ledger has more than 1 groups; the others are not looked at" in only(look(), "more than")[1]
+    assert "ledger has more than 1 groups; the others were not checked" in only(look(), "more than")[1]
 
 
 def test_a_paused_group_is_named(look: Look) -> None:
@@ -172,16 +172,16 @@ class TestLate:
 
     @pytest.fixture(autouse=True)
     def at_once(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(doctor_streams, "LATE", -1.0)
-        monkeypatch.setattr(doctor_streams, "OLD", -1.0)
+        monkeypatch.setattr(doctor_streams, "MAX_LAG_SECONDS", -1.0)
+        monkeypatch.setattr(doctor_streams, "MAX_WRITER_AGE_SECONDS", -1.0)
 
     def test_one_of_which_nothing_is_claimed(self, look: Look) -> None:
         a_stream(entries=2)
         a_group()
         grade, said = only(look(), "ledger/totals")
         assert grade == Grade.WARN
-        assert "is 2 positions behind, the oldest entry waits for " in said
-        assert "more processes" in said
+        assert "is 2 positions behind, the oldest entry has waited " in said
+        assert "Add worker processes" in said
 
     def test_a_range_that_is_being_handled_and_one_whose_worker_is_silent(self, look: Look) -> None:
         a_stream(entries=2)
@@ -189,7 +189,7 @@ class TestLate:
         worker = claim().worker
         assert f"1 to 2 are being handled by worker {worker}" in only(look(), "ledger/totals")[1]
         RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1))
-        assert "1 to 2 were claimed by a worker that has fallen silent" in only(look(), "ledger/totals")[1]
+        assert "1 to 2 were claimed by a worker that is now unresponsive" in only(look(), "ledger/totals")[1]
 
     def test_an_entry_that_has_failed(self, look: Look) -> None:
         a_stream(entries=2)
@@ -197,7 +197,7 @@ class TestLate:
         claim()
         EntryException.objects.create(group_id=groups.find("ledger", "totals").id, position=1, attempts=2)
         RangeLease.objects.all().delete()
-        assert "the entry at 1 has failed 2 times, and is to be tried again" in only(look(), "ledger/totals")[1]
+        assert "the entry at 1 has failed 2 times and will be retried" in only(look(), "ledger/totals")[1]
 
     def test_a_prepared_transaction_that_holds_a_position(self, look: Look) -> None:
         ledger = a_stream()
@@ -221,9 +221,9 @@ def test_a_group_that_pins_what_is_past_its_retention_is_named(look: Look) -> No
     a_group()
     execute(f"UPDATE {log(ledger)} SET appended_at = appended_at - interval '1 hour'")
     found = look()
-    grade, said = only(found, "retention since")
+    grade, said = only(found, "retention because")
     assert grade == Grade.WARN
-    assert "ledger keeps entries that are past its retention since totals has not handled them" in said
+    assert "ledger keeps entries that are past its retention because totals has not handled them" in said
 
 
 # --- repairing ----------------------------------------------------------------------------------------
@@ -250,7 +250,9 @@ def refusing(transactional_db: None) -> Iterator[Claimer]:
 def test_a_cursor_adopts_the_log_and_stays_where_it_is(refusing: Claimer) -> None:
     RangeLease.objects.all().delete()
     said = repair("ledger/totals")
-    assert said.startswith("ledger/totals has adopted the log as it is, and goes on after 2. What comes up to 0 counts")
+    assert said.startswith(
+        "Repaired the cursor of ledger/totals. The group continues after position 2. Entries up to 0"
+    )
     row = Cursor.objects.get()
     assert (row.claimed, row.committed, row.pending_head, row.pending_xid) == (2, 0, 0, None)
     assert row.settled_head <= 2
@@ -259,31 +261,31 @@ def test_a_cursor_adopts_the_log_and_stays_where_it_is(refusing: Claimer) -> Non
 
 def test_not_while_a_worker_holds_a_range(refusing: Claimer) -> None:
     with pytest.raises(
-        CommandError, match=rf"worker {refusing.worker} holds a range of ledger/totals .* Stop it first"
+        CommandError, match=rf"worker {refusing.worker} holds an unexpired lease on a range of ledger/totals. Stop"
     ):
         repair("ledger/totals")
     assert Cursor.objects.get().epoch == "another/1"
-    assert "has adopted" in repair("ledger/totals", "--force")
+    assert "Repaired the cursor" in repair("ledger/totals", "--force")
 
 
 def test_not_while_a_worker_follows_the_group(refusing: Claimer) -> None:
     RangeLease.objects.all().delete()
     worker = Worker.objects.create(**WORKER, id=uuid.uuid4(), streams="ledger/mail, ledger/totals")
-    with pytest.raises(CommandError, match=r"ledger/totals is followed by w\. Stop it first"):
+    with pytest.raises(CommandError, match=r"ledger/totals is being consumed by w\. Stop the worker first"):
         repair("ledger/totals")
     Worker.objects.filter(pk=worker.pk).update(beat_at=timezone.now() - timedelta(minutes=1))
-    assert "has adopted" in repair("ledger/totals")
+    assert "Repaired the cursor" in repair("ledger/totals")
 
 
 def test_a_range_that_has_lapsed_is_nobodys(refusing: Claimer) -> None:
     RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1))
-    assert "has adopted" in repair("ledger/totals")
+    assert "Repaired the cursor" in repair("ledger/totals")
 
 
 def test_a_group_that_works_is_left_alone(refusing: Claimer) -> None:
     repair("ledger/totals", "--force")
     execute("UPDATE pgbus_stream_cursors SET pending_xid = '7'")
-    assert "does not refuse to work: there is nothing to repair" in repair("ledger/totals")
+    assert "is not halted: there is nothing to repair" in repair("ledger/totals")
     assert Cursor.objects.get().pending_xid == 7
 
 
@@ -291,7 +293,7 @@ def test_what_a_repair_cannot_put_right_is_said(refusing: Claimer) -> None:
     execute(f"TRUNCATE {log(Stream('ledger'))} RESTART IDENTITY")
     said = repair("ledger/totals", "--force")
     assert (
-        "It refuses still: the group has claimed up to position 2, but the stream ends at position 0. "
+        "still halted: the group has claimed up to position 2, but the stream ends at position 0. "
         "Rewind the group to 0" in said
     )
 
@@ -301,7 +303,7 @@ def test_what_a_repair_cannot_put_right_is_said(refusing: Claimer) -> None:
     [
         (["--repair-cursor", "ledger"], "Invalid consumer group 'ledger': expected STREAM/GROUP"),
         (["--repair-cursor", "ledger/nobody"], "no stream 'ledger'|no group 'nobody'"),
-        (["--force"], "--force belongs to --repair-cursor"),
+        (["--force"], "--force can only be used with --repair-cursor"),
     ],
 )
 def test_what_cannot_be_meant_is_refused(transactional_db: None, arguments: list[str], reason: str) -> None:

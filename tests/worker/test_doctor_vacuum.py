@@ -41,7 +41,7 @@ def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
         lag = [one for one in complaints("autovacuum") if one.where == "pgbus_levels" and one.grade is Grade.WARN]
     finally:
         execute("ALTER TABLE pgbus_levels RESET (autovacuum_enabled)")
-    assert "lags behind: pgbus_levels has 500 dead rows beside 0 living ones, last vacuumed" in lag[0].text
+    assert "lags behind: pgbus_levels has 500 dead rows and 0 live rows, last vacuumed" in lag[0].text
 
 
 def test_pages_without_room_for_updates_are_named(healthy):

@@ -65,11 +65,11 @@ def as_role():
 def follow_the_doctor():
     """Grant what the doctor asks for, and nothing more; return what it was about."""
     with as_role():
-        found = [one for one in permissions.look() if one.grade is not Grade.OK]
+        found = [one for one in permissions.check() if one.grade is not Grade.OK]
     for one in found:
         execute(one.remedy)
     with as_role():
-        assert [one.grade for one in permissions.look()] == [Grade.OK]
+        assert [one.grade for one in permissions.check()] == [Grade.OK]
     return {one.where for one in found}
 
 
@@ -87,7 +87,7 @@ def test_the_grants_that_the_doctor_names_are_enough_for_schedules():
         recurring(every=60)(noop)
         schedule("at run time", noop, every=60)
         assert len(fire_schedules(at=datetime(2090, 1, 1, tzinfo=UTC))) == 2
-        assert [one.grade for one in schedules.look()] == [Grade.OK]
+        assert [one.grade for one in schedules.check()] == [Grade.OK]
 
 
 def test_a_log_grows_and_is_cut_back():
@@ -179,11 +179,11 @@ def test_the_doctor_names_what_was_revoked_from_everybody(revoked, where):
 
 def test_the_doctor_counts_the_connections_of_other_roles():
     with sessions(2), as_role():
-        assert catalog_sql.ROOM.row().database_used >= 3
+        assert catalog_sql.CONNECTION_LIMITS.row().database_used >= 3
 
 
 def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):
-    monkeypatch.setattr(vacuum, "FAR_BEHIND", 1)
+    monkeypatch.setattr(vacuum, "MAX_SNAPSHOT_AGE_TRANSACTIONS", 1)
     with sessions() as other:
         other.open()
         other.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")

@@ -86,7 +86,7 @@ def test_no_limit(tool: str, limit: Any) -> None:
 @pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("before", [0, -1, "x", "\x00", 2**63, 1.5, [], True], ids=repr)
 def test_no_page(before: Any) -> None:
-    assert "page" in (text := refusal("pgbus_jobs", before=before)) or text.startswith("before: ")
+    assert "Invalid `before`" in (text := refusal("pgbus_jobs", before=before)) or text.startswith("before: ")
 
 
 @pytest.mark.usefixtures("nothing_is_asked")
@@ -96,7 +96,7 @@ def test_what_a_tool_does_not_take() -> None:
     assert refusal("pgbus_job") == "id: field required."
     text = refusal("pgbus_queue", name="default", hunter2="hunter2")
     assert text == "an argument: there is no such argument; pgbus_queue takes name."
-    assert "There are: pgbus_health, pgbus_why" in refusal("pgbus_hunter2")
+    assert "Available tools: pgbus_health, pgbus_why" in refusal("pgbus_hunter2")
     assert "hunter2" not in refusal("pgbus_hunter2")
 
 
@@ -104,7 +104,7 @@ def test_what_a_tool_does_not_take() -> None:
 @pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("id", ["not an id", "0192b3f4", "{}", "'; DROP TABLE pgbus_messages; --"])
 def test_no_id_of_an_event(id: str) -> None:
-    assert refusal("pgbus_event", id=id).startswith("That is no id of an event")
+    assert refusal("pgbus_event", id=id).startswith("Invalid event id")
 
 
 @pytest.mark.django_db

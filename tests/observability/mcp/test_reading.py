@@ -65,9 +65,9 @@ def test_a_tool_that_would_write_is_refused_in_words(monkeypatch: pytest.MonkeyP
         return int(rows.a_message().pk)
 
     monkeypatch.setitem(server.TOOLS, "pgbus_writes", Tool.of(pgbus_writes))
-    assert refusal("pgbus_writes") == "The database could not answer: InternalError. The log of the server says more."
+    assert refusal("pgbus_writes") == "The database query failed with InternalError. See the server log for details."
     assert not Message.objects.exists()
-    assert "pgbus_writes could not be answered." in caplog.text
+    assert "MCP tool pgbus_writes failed." in caplog.text
 
 
 def test_a_statement_that_takes_long_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -75,9 +75,9 @@ def test_a_statement_that_takes_long_is_given_up(monkeypatch: pytest.MonkeyPatch
         """Sleep."""
         return len(execute("SELECT pg_sleep(60)"))
 
-    monkeypatch.setattr(guard, "PATIENCE", 50)
+    monkeypatch.setattr(guard, "STATEMENT_TIMEOUT_MS", 50)
     monkeypatch.setitem(server.TOOLS, "pgbus_sleeps", Tool.of(pgbus_sleeps))
-    assert "was given up" in refusal("pgbus_sleeps")
+    assert "was cancelled" in refusal("pgbus_sleeps")
 
 
 def sessions() -> int:
@@ -108,9 +108,9 @@ def test_it_stands_beside_a_transaction_of_the_caller() -> None:
 
 def test_only_a_few_are_answered_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "turns", threading.BoundedSemaphore(1))
-    monkeypatch.setattr(server, "TURN_COMES", 0.0)
+    monkeypatch.setattr(server, "CALL_WAIT_SECONDS", 0.0)
     assert server.turns.acquire()
-    assert refusal("pgbus_queues") == "Too much is asked at once. Ask again in a moment."
+    assert refusal("pgbus_queues") == "Too many concurrent requests. Try again in a moment."
     server.turns.release()
     ask("pgbus_queues")
 
@@ -142,7 +142,7 @@ def test_what_nobody_foresaw_is_not_told(monkeypatch: pytest.MonkeyPatch, caplog
         raise ValueError("hunter2")
 
     monkeypatch.setitem(server.TOOLS, "pgbus_fails", Tool.of(pgbus_fails))
-    assert refusal("pgbus_fails") == "It could not be answered: ValueError. The log of the server says more."
+    assert refusal("pgbus_fails") == "The tool failed with ValueError. See the server log for details."
     assert "hunter2" in caplog.text
 
 

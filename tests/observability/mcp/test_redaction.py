@@ -60,7 +60,7 @@ class Planted:
         """Return everything that every tool says."""
         said: list[str] = []
         for tool, given in self.questions:
-            asked = more if "include_payload" in TOOLS[tool].asked.model_fields else {}
+            asked = more if "include_payload" in TOOLS[tool].input_model.model_fields else {}
             said += texts(ask(tool, **given, **asked))
         return "\n".join(said)
 
@@ -169,7 +169,7 @@ def test_a_long_payload_is_cut(settings: Any) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": True}
     told = ask("pgbus_job", id=rows.a_message(payload=rows.payload("x" * 100_000)).pk, include_payload=True)
     assert len(told["payload"]) < 5_000
-    assert "cut here" in told["payload"]
+    assert "(truncated;" in told["payload"]
 
 
 @pytest.mark.parametrize(

@@ -167,7 +167,7 @@ def test_events_say_what_became_of_each_copy(places: Places) -> None:
     assert listed["unrouted"][0]["topic"] == "orders.lost"
     assert listed["counts"]["processed"]["number"] == 1
     assert [copy["job"] for copy in ask("pgbus_events", where="processed")["copies"]] == [done.pk]
-    assert "no copy" in refusal("pgbus_event", id=str(uuid.uuid4()))
+    assert "no jobs for this event" in refusal("pgbus_event", id=str(uuid.uuid4()))
 
 
 def test_streams_say_what_holds_their_groups(places: Places) -> None:
@@ -228,7 +228,7 @@ def test_one_job_is_found_wherever_it_is(places: Places) -> None:
 
 def test_an_unknown_id_says_so(db: None) -> None:
     for tool in ("pgbus_job", "pgbus_why"):
-        assert "There is no job of this id" in refusal(tool, id=12345)
+        assert "There is no job with this id" in refusal(tool, id=12345)
 
 
 # --- bounds --------------------------------------------------------------------------------------------

@@ -32,7 +32,7 @@ def test_ready_and_the_next() -> None:
     rows.a_worker()
     told = why(rows.a_message())
     assert "The job is waiting for the next free worker." in told["answer"]
-    assert "It is the next of its queue." in told["answer"]
+    assert "The job is next in its queue." in told["answer"]
     assert (told["waits"], told["ahead"], told["next_attempt"], told["max_attempts"]) == (
         True,
         {"number": 0, "more": False},
@@ -46,9 +46,9 @@ def test_ready_behind_others() -> None:
     rows.a_worker()
     for _ in range(3):
         rows.a_message()
-    assert "Before it, 3 jobs of its queue will be taken." in why(rows.a_message())["answer"]
+    assert "Its queue has 3 jobs ahead of it." in why(rows.a_message())["answer"]
     rows.a_message(priority=9, queue="other")
-    assert "Before it, 1 job of its queue will be taken." in why(rows.a_message(queue="other"))["answer"]
+    assert "Its queue has 1 job ahead of it." in why(rows.a_message(queue="other"))["answer"]
 
 
 def test_a_paused_queue() -> None:
@@ -80,7 +80,7 @@ def test_running() -> None:
     worker = rows.a_worker()
     told = why(rows.a_running(worker.id))
     assert "The job is running on worker shop-1." in told["answer"]
-    assert "Its lease lasts, unless it is renewed, until" in told["answer"]
+    assert "Its lease expires, unless it is renewed, at" in told["answer"]
     assert "This is attempt 1 of 5." in told["answer"]
     assert (told["waits"], told["worker"], told["may_press"]) == (
         False,
@@ -95,7 +95,7 @@ def test_a_worker_that_fell_silent() -> None:
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2)))
     assert told["standing"] == "worker unresponsive"
     assert "stopped responding. The job will be requeued and run again." in told["answer"]
-    assert "Its lease ended" in told["answer"]
+    assert "Its lease expired" in told["answer"]
 
 
 def test_a_worker_that_fell_silent_and_nobody_else_who_would_run_it() -> None:
@@ -117,7 +117,7 @@ def test_a_time_that_has_not_come() -> None:
     rows.a_worker()
     told = why(rows.a_delayed())
     assert "The job is scheduled for a later time." in told["answer"]
-    assert re.search(r"It is due in (2 h 0|1 h 59) min, at \d{4}-", told["answer"])
+    assert re.search(r"The job is due in (2 h 0|1 h 59) min, at \d{4}-", told["answer"])
     assert told["due_in_seconds"] == pytest.approx(7200, abs=60)
     assert told["may_press"] == ["Run now", "Discard"]
 
@@ -134,7 +134,7 @@ def test_snoozed_and_overdue() -> None:
     past = rows.now() - timedelta(minutes=3)
     assert "no worker is running to move it to its queue" in why(rows.a_delayed(due_at=past))["answer"]
     rows.a_worker()
-    assert "It is due since 3 min" in why(rows.a_delayed(due_at=past))["answer"]
+    assert "The job became due 3 min" in why(rows.a_delayed(due_at=past))["answer"]
     assert "The job asked to run later" in why(rows.a_delayed(reason="snoozed"))["answer"]
 
 
@@ -153,10 +153,10 @@ def test_behind_a_limit_and_its_holders() -> None:
     urgent = rows.a_parked("printer", priority=5)
     told = why(second)
     assert (
-        f"Of the key printer 2 of 2 slots are held: job {running.pk} (beating), job {ready.pk} (waiting)."
+        f"The key printer has 2 of 2 slots in use: job {running.pk} (beating), job {ready.pk} (waiting)."
         in told["answer"]
     )
-    assert "Before it, 2 parked jobs of this key will be let in." in told["answer"]
+    assert "This key has 2 parked jobs ahead of it." in told["answer"]
     assert told["ahead"]["number"] == 2
     assert why(first)["ahead"]["number"] == 1
     assert why(urgent)["ahead"]["number"] == 0
@@ -172,7 +172,7 @@ def test_behind_a_holder_that_fell_silent() -> None:
     holder = rows.a_running(leased_until=rows.now() - timedelta(minutes=20))
     rows.a_slot(holder.pk, "printer", leased_until=rows.now() - timedelta(minutes=5))
     told = why(rows.a_parked("printer"))
-    assert "1 holder fell silent since" in told["answer"]
+    assert re.search(r"No heartbeat since .* UTC from 1 slot holder\.", told["answer"])
     assert told["waits_for_limit"]["silent"] == 1
 
 
@@ -183,13 +183,13 @@ def test_behind_a_transaction_that_holds_the_semaphore() -> None:
     with sessions(1) as other:
         other.open()
         other.sql("SELECT key FROM pgbus_semaphores WHERE key = 'printer' FOR UPDATE")
-        assert f"before the transaction of database session {other.pid}" in why(job)["answer"]
+        assert f"until the transaction of database session {other.pid}" in why(job)["answer"]
         other.roll_back()
 
 
 def test_a_free_slot() -> None:
     rows.a_limit("printer")
-    assert "Nobody holds a slot of the key printer" in why(rows.a_parked("printer"))["answer"]
+    assert "All slots of the key printer are free" in why(rows.a_parked("printer"))["answer"]
 
 
 def test_behind_a_uniqueness_key() -> None:
@@ -204,7 +204,7 @@ def test_behind_a_uniqueness_key() -> None:
     assert why(holder)["holds"] == ["the uniqueness key order-17"]
     UniquenessKey.objects.all().delete()
     told = why(job)
-    assert "Nobody holds the uniqueness key order-17 any more" in told["answer"]
+    assert "The uniqueness key order-17 is free now" in told["answer"]
     assert told["waits_for_key"] is None
     assert told["may_press"] == ["Discard"]
 
@@ -237,19 +237,19 @@ def test_parked_and_paused() -> None:
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_parked])
 def test_code_that_is_not_there(make: Any) -> None:
     told = why(make(task=rows.GONE))
-    assert f"There is no task at {rows.GONE} in this process." in told["answer"]
+    assert f"This process cannot import the task {rows.GONE}." in told["answer"]
     assert told["max_attempts"] is None
 
 
 def test_code_of_events_that_is_not_there() -> None:
     told = why(rows.a_message(**rows.event(task=rows.GONE_HANDLER)))
-    assert f"There is no handler of events at {rows.GONE_HANDLER}" in told["answer"]
+    assert f"cannot import the event handler {rows.GONE_HANDLER}" in told["answer"]
     assert why(rows.a_message(**rows.event()))["max_attempts"] == 4
 
 
 def test_dead() -> None:
     told = why(rows.a_dead_letter())
-    assert "It failed in its last attempt: it runs again only if a person redrives it." in told["answer"]
+    assert "The job failed its last attempt. It runs again only if an operator redrives it." in told["answer"]
     assert "after 5 attempts." in told["answer"]
     assert "Its last error was shop.rows.BrokenRow." in told["answer"]
     assert (told["waits"], told["may_press"]) == (False, ["Redrive", "Discard"])
@@ -259,24 +259,27 @@ def test_dead_and_its_key_is_held() -> None:
     holder = rows.a_message()
     rows.a_lock(holder.pk)
     told = why(rows.a_dead_letter(constraints=rows.constraints(unique="order-17")))
-    assert f"Its uniqueness key order-17 is held by job {holder.pk} (in line): a redrive is refused" in told["answer"]
+    assert (
+        f"Its uniqueness key order-17 is held by job {holder.pk} (in line). The job cannot be redriven"
+        in told["answer"]
+    )
 
 
 @pytest.mark.parametrize(
     ("fields", "text"),
     [
-        ({}, "It ran, and succeeded."),
+        ({}, "The job succeeded."),
         (
             {"outcome": "discarded", "note": "Another job held its key."},
-            "it never runs again. Another job held its key.",
+            "will not run again. Another job held its key.",
         ),
-        ({"outcome": "skipped", "note": "completed"}, "Another delivery of its event was handled"),
+        ({"outcome": "skipped", "note": "completed"}, "its handler had already handled this event"),
     ],
 )
 def test_ended(fields: dict[str, Any], text: str) -> None:
     told = why(rows.an_archived(**fields))
     assert text in told["answer"]
-    assert "It ended" in told["answer"]
+    assert "The job ended" in told["answer"]
     assert (told["waits"], told["may_press"], told["next_attempt"]) == (False, [], None)
 
 
@@ -303,5 +306,5 @@ def test_what_may_be_pressed_is_a_permission_that_there_is() -> None:
         for model in apps.get_app_config("pgbus").get_models()
         for codename, _ in model._meta.permissions
     }
-    named = {one.permission for one in vars(mcp_actions).values() if isinstance(one, mcp_actions.Press)}
+    named = {one.permission for one in vars(mcp_actions).values() if isinstance(one, mcp_actions.SuggestedAction)}
     assert named <= known

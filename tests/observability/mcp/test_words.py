@@ -38,4 +38,4 @@ def test_numbers_with_their_noun() -> None:
 
 def test_a_text_can_be_sent_and_has_an_end() -> None:
     assert formatting.text_of("a\ud800b").encode() == b"a\\ud800b"
-    assert formatting.text_of("x" * 5_000, 10) == f"{'x' * 10}… (cut here; 5,000 characters in all)"
+    assert formatting.text_of("x" * 5_000, 10) == f"{'x' * 10}… (truncated; 5,000 characters in total)"

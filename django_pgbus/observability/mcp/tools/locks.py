@@ -21,7 +21,7 @@ from django_pgbus.uniqueness.stats import LockStats
 
 Key = Annotated[inputs.Text, Field(description="Only this key, in its original or its stored form. Empty for all.")]
 PLACES = {
-    "line": "queued",
+    "line": "in line",
     "running": "running",
     "delayed": "delayed",
     "parked": "parked",

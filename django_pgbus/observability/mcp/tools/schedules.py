@@ -61,7 +61,7 @@ class ScheduleInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Schedules:
-    """Schedules, highest id first. Pass `next` as `before` for the next page. `redacted` says why payloads are hidden."""
+    """Schedules, highest id first. Pass `next` as `before` for the next page. `redacted` explains hidden payloads."""
 
     schedules: list[ScheduleInfo]
     next: int | None

@@ -293,7 +293,7 @@ def _due(job: JobDetails) -> str:
 def _attempt(context: JobContext) -> str:
     job = context.job
     nth = _next_attempt(job)
-    most = "" if context.code.max_attempts is None else f" of {context.code.most}"
+    most = "" if context.code.max_attempts is None else f" of {context.code.max_attempts}"
     if job.state == "running":
         return f"This is attempt {nth}{most}."
     return f"The next run is attempt {nth}{most}." if job.attempts else ""
