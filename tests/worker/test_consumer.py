@@ -16,13 +16,14 @@ from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.loops import fast_poll
 from django_pgbus.worker.loops import fetch as fetch_module
-from django_pgbus.worker.loops.fetch import (
+from django_pgbus.worker.loops.fast_poll import (
     FAST_POLL_PAUSE_SECONDS,
     PAUSE_AFTER_CLAIM_SECONDS,
     PAUSE_WHILE_BUSY_SECONDS,
-    FetchLoop,
 )
+from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
 from tests.races.guards import patch_lifecycle
@@ -115,7 +116,7 @@ def test_it_finds_what_nobody_announced(worker):
 
 def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(worker, monkeypatch):
     """A commit that follows closely does not wake again: it would wait for the next poll."""
-    monkeypatch.setattr(fetch_module, "FAST_POLL_SECONDS", 60.0)
+    monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     w.settle()
     put()
@@ -129,7 +130,7 @@ def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(
     put()
     w.step()
     w.shelf.busy = 1
-    w.loop._idle_at -= 1.0
+    w.loop._fast_poll._idle_at -= 1.0
     assert w.step() == PAUSE_WHILE_BUSY_SECONDS
     w.shelf.buffer[-1].ended = True
     assert w.step() == FAST_POLL_PAUSE_SECONDS, "a long job does not slow those that follow one another beside it"
@@ -147,7 +148,7 @@ def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
 
 def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker, monkeypatch):
     """Who committed in the last pause has not woken, and would wait for the next poll."""
-    monkeypatch.setattr(fetch_module, "FAST_POLL_SECONDS", 60.0)
+    monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     put()
     w.settle()
@@ -155,7 +156,7 @@ def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker,
     w.step()
     w.step()
     put()
-    w.loop._fast_poll_until = time.monotonic()
+    w.loop._fast_poll._until = time.monotonic()
     assert w.step() > PAUSE_WHILE_BUSY_SECONDS
     assert w.shelf.buffered == 2
 

@@ -29,16 +29,10 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.fast_poll import FastPoll
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 MAX_JOBS_PER_CLAIM: Final = 200
-# Producers send at most one notification per level every 50 ms. Keep claiming a little longer than that, to find the
-# jobs whose notification was suppressed.
-FAST_POLL_SECONDS: Final = 0.055
-FAST_POLL_PAUSE_SECONDS: Final = 0.002
-PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005  # a producer that enqueues in a loop has committed again by then
-# Under steady traffic the fast-poll window never closes, and most of its claims would find nothing.
-PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
 POLL_AFTER_MOVE_SECONDS: Final = 0.05  # delay of the next poll after due jobs were moved
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 DECLARE_RETRY_SECONDS: Final = 15.0  # between attempts to write the event subscriptions
@@ -84,11 +78,7 @@ class FetchLoop(ConnectedLoop):
         self._notifications: deque[Any] = deque()
         self._next_poll = 0.0
         self._next_due = float("inf")
-        self._fast_poll_until = 0.0
-        self._idle_at = 0.0
-        self._latest: list[Delivery] = []  # the jobs of the last claim that was not empty
-        self._claimed_at = 0.0  # when the last round of claims began
-        self._found = False  # a claim of this round returned jobs
+        self._fast_poll = FastPoll()
         self._draining = False
         self._to_requeue: list[Delivery] = []  # taken out of the buffers and not yet requeued
         self._next_requeue = 0.0
@@ -201,41 +191,27 @@ class FetchLoop(ConnectedLoop):
         for group in self._groups:
             self._requeue(group.take_stale())
         retry_in = self._retry_contended()
-        self._found = False
-        busy_for = self._busy_for()
+        self._fast_poll.start_round(self._groups)
         # Poll before claiming, to learn which queues are paused, including those paused while the connection was down. If
         # the last poll failed (for example on a locked table that claims do not need), claim first instead.
         if not self._poll_failed:
             self._poll_if_due()
         self._waits_for_completer = self._completer_is_behind()
         may_claim = self.may_claim and not self._waits_for_completer
-        if may_claim and (self._may_have_work or self._in_fast_poll) and self._claim():
+        if may_claim and (self._may_have_work or self._fast_poll.is_open) and self._claim():
             return 0.0
         if self._poll_failed and self._poll_if_due():
             return 0.0
         now = time.monotonic()
         wait = max(0.0, min(self._next_poll - now, self._next_due - now, retry_in))
-        if self._in_fast_poll and may_claim:
-            if busy_for <= FAST_POLL_PAUSE_SECONDS:
-                return PAUSE_AFTER_CLAIM_SECONDS if self._found else FAST_POLL_PAUSE_SECONDS
-            wait = min(wait, busy_for, PAUSE_WHILE_BUSY_SECONDS)
+        if self._fast_poll.is_open and may_claim:
+            if not self._fast_poll.is_busy:
+                return self._fast_poll.pause
+            wait = min(wait, self._fast_poll.pause)
         if self._to_requeue:
             wait = min(wait, CONTENDED_RETRY_SECONDS)
         stalled = [group.wake_if_stalled() for group in self._groups]
         return min(wait, STALL_CHECK_SECONDS) if any(stalled) else wait
-
-    def _busy_for(self) -> float:
-        """Return the seconds since a queue group was last seen idle or all jobs of the last claim had ended."""
-        now = time.monotonic()
-        # A long job must not slow down a series of short jobs that runs beside it.
-        if all(one.ended for one in self._latest) or not all(group.running for group in self._groups):
-            self._idle_at, self._latest = now, []
-        return now - self._idle_at
-
-    @property
-    def _in_fast_poll(self) -> bool:
-        """Return True until a claim has started after the end of the fast-poll window."""
-        return self._claimed_at < self._fast_poll_until
 
     def _read_notifications(self) -> None:
         while self._notifications:
@@ -248,7 +224,7 @@ class FetchLoop(ConnectedLoop):
                     if level in self._levels:
                         self._claimer.lower(level, position)
                         self._suspects_wait |= suspect
-                        self._fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
+                        self._fast_poll.open()
                         self._may_have_work = True
                 case ["due", queue, float() | int() as seconds]:
                     if queue is None or any(c.spec.serves(queue) for c in self._groups):
@@ -259,7 +235,7 @@ class FetchLoop(ConnectedLoop):
 
     def _claim(self) -> bool:
         """Claim for each queue group. Return True if more jobs may be ready and there is capacity for them."""
-        self._claimed_at = time.monotonic()
+        self._fast_poll.start_claim()
         full = suspects_wait = False
         self._may_have_work = False  # Reset before reading capacities, so that a concurrent on_capacity() is not lost.
         for group in self._groups:
@@ -299,14 +275,14 @@ class FetchLoop(ConnectedLoop):
             raise
         claimed = len(deliveries)
         if deliveries:
-            self._found_nothing, self._found = False, True
+            self._found_nothing = False
             for older in self._held.add(deliveries):
                 self._stop_run(older)
             self._reporter.claimed(deliveries)
             if any(delivery.constraints is not None for delivery in deliveries):
                 deliveries = self._acquire(group, deliveries)
             group.put(deliveries)
-            self._latest = deliveries
+            self._fast_poll.on_claimed(deliveries)
         self._claim_in_progress = False
         return claimed, deliveries
 

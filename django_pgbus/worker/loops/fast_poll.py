@@ -1,0 +1,68 @@
+"""The fast-poll window: a short period after a notification in which the fetch loop keeps claiming."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Final
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.worker.pools.queue_group import QueueGroup
+
+# Producers send at most one notification per level every 50 ms. Keep claiming a little longer than that, to find the
+# jobs whose notification was suppressed.
+FAST_POLL_SECONDS: Final = 0.055
+FAST_POLL_PAUSE_SECONDS: Final = 0.002
+PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005  # a producer that enqueues in a loop has committed again by then
+# Under steady traffic the fast-poll window never closes, and most of its claims would find nothing.
+PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
+
+
+class FastPoll:
+    """Tracks whether the window is open, and how long to pause between claims while it is."""
+
+    def __init__(self) -> None:
+        self._until = 0.0
+        self._claim_started_at = 0.0
+        self._latest: list[Delivery] = []  # the jobs of the last claim that was not empty
+        self._found = False  # a claim of this round returned jobs
+        self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
+        self._busy_seconds = 0.0
+
+    def open(self) -> None:
+        """Open or extend the window, because a notification has arrived."""
+        self._until = time.monotonic() + FAST_POLL_SECONDS
+
+    @property
+    def is_open(self) -> bool:
+        """Return True until a claim has started after the end of the window."""
+        return self._claim_started_at < self._until
+
+    def start_round(self, groups: Sequence[QueueGroup]) -> None:
+        """Measure how long the queue groups have been busy. The fetch loop calls this once per round, before claiming."""
+        self._found = False
+        now = time.monotonic()
+        # A long job must not slow down a series of short jobs that runs beside it.
+        if all(delivery.ended for delivery in self._latest) or not all(group.running for group in groups):
+            self._idle_at, self._latest = now, []
+        self._busy_seconds = now - self._idle_at
+
+    def start_claim(self) -> None:
+        """Record that the fetch loop is about to claim."""
+        self._claim_started_at = time.monotonic()
+
+    def on_claimed(self, deliveries: list[Delivery]) -> None:
+        """Record that a claim was not empty. `deliveries` are the jobs that went to the queue group."""
+        self._found, self._latest = True, deliveries
+
+    @property
+    def is_busy(self) -> bool:
+        """Return whether all queue groups have been running jobs for longer than the usual pause."""
+        return self._busy_seconds > FAST_POLL_PAUSE_SECONDS
+
+    @property
+    def pause(self) -> float:
+        """Return the seconds to wait before the next claim. The pause grows while the queue groups stay busy."""
+        if self.is_busy:
+            return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
+        return PAUSE_AFTER_CLAIM_SECONDS if self._found else FAST_POLL_PAUSE_SECONDS
