@@ -30,6 +30,7 @@ from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.fast_poll import FastPoll
+from django_pgbus.worker.loops.suspect_gate import SuspectGate
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 MAX_JOBS_PER_CLAIM: Final = 200
@@ -82,8 +83,7 @@ class FetchLoop(ConnectedLoop):
         self._draining = False
         self._to_requeue: list[Delivery] = []  # taken out of the buffers and not yet requeued
         self._next_requeue = 0.0
-        self._suspects_wait = False
-        self._suspect: Delivery | None = None
+        self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
         self._contended: list[tuple[QueueGroup, Delivery]] = []  # jobs waiting for a row lock
         self._next_retry = 0.0
@@ -223,7 +223,7 @@ class FetchLoop(ConnectedLoop):
                         self._set_levels({**self._levels, level: queue in self._paused})
                     if level in self._levels:
                         self._claimer.lower(level, position)
-                        self._suspects_wait |= suspect
+                        self._suspects.waiting |= suspect
                         self._fast_poll.open()
                         self._may_have_work = True
                 case ["due", queue, float() | int() as seconds]:
@@ -240,7 +240,7 @@ class FetchLoop(ConnectedLoop):
         self._may_have_work = False  # Reset before reading capacities, so that a concurrent on_capacity() is not lost.
         for group in self._groups:
             capacity = max(0, group.capacity() - self._contended_count(group))
-            if capacity and self._suspects_wait and group.suspects and not self._suspect_runs():
+            if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
                     suspects_wait = True
                     # Let the buffer run empty first, so that no buffered job starts unnoticed beside the suspect.
@@ -250,15 +250,15 @@ class FetchLoop(ConnectedLoop):
                     suspects_wait = True  # There may be more.
                 # A lock-contended suspect will run later, so the next suspect must wait for it too.
                 if deliveries or (deliveries := [d for _, d in self._contended[-1:] if claimed and d.level.suspect]):
-                    self._suspect = deliveries[0]
+                    self._suspects.on_claimed(deliveries[0])
                     capacity -= 1
             else:
                 suspects_wait |= bool(group.suspects)
             if capacity > 0 and (levels := group.levels()):
                 limit = min(capacity, MAX_JOBS_PER_CLAIM)
                 full |= self._take(group, levels, limit)[0] == limit and group.capacity() > self._contended_count(group)
-        self._suspects_wait &= suspects_wait
-        self._may_have_work |= full or self._suspects_wait
+        self._suspects.waiting &= suspects_wait
+        self._may_have_work |= full or self._suspects.waiting
         return full
 
     def _contended_count(self, group: QueueGroup) -> int:
@@ -340,13 +340,6 @@ class FetchLoop(ConnectedLoop):
         self._next_retry = time.monotonic() + CONTENDED_RETRY_SECONDS
         return CONTENDED_RETRY_SECONDS
 
-    def _suspect_runs(self) -> bool:
-        """Return whether this process holds a suspect that has been running for less than one lease."""
-        suspect = self._suspect
-        if suspect is None or suspect.ended or not self._held.has(suspect):
-            return False
-        return time.monotonic() - (suspect.started_at or time.monotonic()) < self._plan.lease
-
     def _queues(self) -> list[str]:
         """Return the queues whose delayed jobs this process moves when they are due."""
         known = {level.queue for level in self._levels} | {n for c in self._groups for n in c.spec.names}
@@ -400,8 +393,8 @@ class FetchLoop(ConnectedLoop):
         self._next_due = now + min(polled.due_in.values(), default=float("inf"))
         if polled.lapsed and (released := lifecycle.release_lapsed(polled.lapsed, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
-            self._suspects_wait = True
-        self._suspects_wait |= any(level.suspect for level in polled.free)
+            self._suspects.waiting = True
+        self._suspects.waiting |= any(level.suspect for level in polled.free)
         nothing = not changed and self._nothing_in(polled) and self._next_due > now
         # Jobs taken by a claim whose reply was lost reappear only after their leases expire, and only a rescan finds
         # them.

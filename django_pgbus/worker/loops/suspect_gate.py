@@ -1,0 +1,37 @@
+"""
+Limit a worker process to one suspect at a time.
+
+A suspect is a job that was running when its process crashed. If two suspects ran in one process and it crashed again, it
+would still be unknown which of them was the cause.
+"""
+
+from __future__ import annotations
+
+import time
+
+from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.message import Delivery
+
+
+class SuspectGate:
+    """Decides when the fetch loop may claim the next suspect."""
+
+    def __init__(self, held: Held, lease_seconds: float) -> None:
+        self.waiting = False  # suspects may be ready in the queues
+        self._held = held
+        self._lease_seconds = lease_seconds
+        self._current: Delivery | None = None
+
+    def may_claim(self) -> bool:
+        """Return whether a suspect may be ready, and the previous one has either ended or run for a whole lease."""
+        return self.waiting and not self._is_occupied()
+
+    def on_claimed(self, suspect: Delivery) -> None:
+        """Record the suspect that the next one has to wait for."""
+        self._current = suspect
+
+    def _is_occupied(self) -> bool:
+        suspect = self._current
+        if suspect is None or suspect.ended or not self._held.has(suspect):
+            return False
+        return time.monotonic() - (suspect.started_at or time.monotonic()) < self._lease_seconds
