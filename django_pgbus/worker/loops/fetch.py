@@ -29,6 +29,7 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.contended import ContendedJobs
 from django_pgbus.worker.loops.fast_poll import FastPoll
 from django_pgbus.worker.loops.suspect_gate import SuspectGate
 from django_pgbus.worker.pools.queue_group import QueueGroup
@@ -85,8 +86,7 @@ class FetchLoop(ConnectedLoop):
         self._next_requeue = 0.0
         self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
-        self._contended: list[tuple[QueueGroup, Delivery]] = []  # jobs waiting for a row lock
-        self._next_retry = 0.0
+        self._contended = ContendedJobs()
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
         self._found_nothing = False  # at the last poll no job was held, ready or due
@@ -175,8 +175,8 @@ class FetchLoop(ConnectedLoop):
         if self._draining:
             if not self.drained:
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
-                self._requeue([delivery for _, delivery in self._contended])
-                self._contended = []
+                self._requeue(self._contended.all())
+                self._contended.clear()
                 self.drained = True
             self._requeue(())
             return CONTENDED_RETRY_SECONDS if self._to_requeue else 3600.0
@@ -219,7 +219,7 @@ class FetchLoop(ConnectedLoop):
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)]:
                     level = Level(queue, priority, suspect)
                     self._notified_levels[level] = time.monotonic() + LEVEL_TTL_SECONDS
-                    if level not in self._levels and any(c.spec.serves(queue) for c in self._groups):
+                    if level not in self._levels and self._serves(queue):
                         self._set_levels({**self._levels, level: queue in self._paused})
                     if level in self._levels:
                         self._claimer.lower(level, position)
@@ -227,7 +227,7 @@ class FetchLoop(ConnectedLoop):
                         self._fast_poll.open()
                         self._may_have_work = True
                 case ["due", queue, float() | int() as seconds]:
-                    if queue is None or any(c.spec.serves(queue) for c in self._groups):
+                    if queue is None or self._serves(queue):
                         self._next_due = min(self._next_due, time.monotonic() + seconds)
                 case ["queue", str()] | ["look"]:
                     self._claimer.look_soon()
@@ -239,7 +239,7 @@ class FetchLoop(ConnectedLoop):
         full = suspects_wait = False
         self._may_have_work = False  # Reset before reading capacities, so that a concurrent on_capacity() is not lost.
         for group in self._groups:
-            capacity = max(0, group.capacity() - self._contended_count(group))
+            capacity = max(0, group.capacity() - self._contended.count(group))
             if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
                     suspects_wait = True
@@ -249,21 +249,17 @@ class FetchLoop(ConnectedLoop):
                 if claimed:
                     suspects_wait = True  # There may be more.
                 # A lock-contended suspect will run later, so the next suspect must wait for it too.
-                if deliveries or (deliveries := [d for _, d in self._contended[-1:] if claimed and d.level.suspect]):
-                    self._suspects.on_claimed(deliveries[0])
+                if claimed and (suspect := deliveries[0] if deliveries else self._contended.newest_if_suspect()):
+                    self._suspects.on_claimed(suspect)
                     capacity -= 1
             else:
                 suspects_wait |= bool(group.suspects)
             if capacity > 0 and (levels := group.levels()):
                 limit = min(capacity, MAX_JOBS_PER_CLAIM)
-                full |= self._take(group, levels, limit)[0] == limit and group.capacity() > self._contended_count(group)
+                full |= self._take(group, levels, limit)[0] == limit and group.capacity() > self._contended.count(group)
         self._suspects.waiting &= suspects_wait
         self._may_have_work |= full or self._suspects.waiting
         return full
-
-    def _contended_count(self, group: QueueGroup) -> int:
-        """Return the number of this group's lock-contended jobs. Capacity is reserved for them."""
-        return sum(owner is group for owner, _ in self._contended)
 
     def _take(self, group: QueueGroup, levels: list[Level], limit: int) -> tuple[int, list[Delivery]]:
         """Claim up to `limit` jobs. Return the number claimed, and the jobs that were passed to the queue group."""
@@ -295,7 +291,7 @@ class FetchLoop(ConnectedLoop):
             raise
         gone = picked.gone
         self._reporter.ended(self._held.drop(gone))
-        self._contended += [(group, delivery) for delivery in picked.contested]
+        self._contended.add(group, picked.contested)
         away = {id(delivery) for delivery in (*gone, *picked.contested)}
         return [delivery for delivery in deliveries if id(delivery) not in away]
 
@@ -322,28 +318,23 @@ class FetchLoop(ConnectedLoop):
         """Retry the lock-contended jobs if a retry is due. Return the seconds until the next retry."""
         if not self._contended:
             return float("inf")
-        wait = self._next_retry - time.monotonic()
+        wait = self._contended.retry_at - time.monotonic()
         if wait > 0:
             return wait
         for group in self._groups:
-            # A suspect runs in isolation, so it is not retried while other jobs wait in the buffer.
-            mine = [
-                delivery
-                for owner, delivery in self._contended
-                if owner is group and not (delivery.level.suspect and group.threads.buffered)
-            ]
-            if mine:
-                # Remove only this group's jobs, so that an error here does not lose the other groups' jobs.
-                asked = set(map(id, mine))
-                self._contended = [(owner, d) for owner, d in self._contended if id(d) not in asked]
-                group.put(self._acquire(group, mine))
-        self._next_retry = time.monotonic() + CONTENDED_RETRY_SECONDS
+            # Take one group's jobs at a time, so that an error here does not lose the other groups' jobs.
+            if deliveries := self._contended.take_for_retry(group):
+                group.put(self._acquire(group, deliveries))
+        self._contended.retry_at = time.monotonic() + CONTENDED_RETRY_SECONDS
         return CONTENDED_RETRY_SECONDS
+
+    def _serves(self, queue: str) -> bool:
+        return any(group.spec.serves(queue) for group in self._groups)
 
     def _queues(self) -> list[str]:
         """Return the queues whose delayed jobs this process moves when they are due."""
-        known = {level.queue for level in self._levels} | {n for c in self._groups for n in c.spec.names}
-        return sorted(q for q in known if any(c.spec.serves(q) for c in self._groups))
+        known = {level.queue for level in self._levels} | {n for group in self._groups for n in group.spec.names}
+        return sorted(q for q in known if self._serves(q))
 
     def _move_due(self) -> None:
         self._next_due = float("inf")
@@ -376,7 +367,7 @@ class FetchLoop(ConnectedLoop):
         """Refresh the levels, pauses and due times, requeue expired jobs, and record whether jobs may be ready."""
         began = time.monotonic()
         nothing_held = not self._held  # A running job may still enqueue another.
-        levels = [level for level in self._levels if any(c.spec.serves(level.queue) for c in self._groups)]
+        levels = [level for level in self._levels if self._serves(level.queue)]
         polled = self._claimer.poll(levels, self._queues(), self._plan.lease)
         self._new_server |= polled.new_server
         if self._new_server:
@@ -430,8 +421,7 @@ class FetchLoop(ConnectedLoop):
         """Store the levels and their paused flags, and requeue the buffered jobs of paused queues."""
         self._levels = levels
         paused = {level.queue for level, stopped in levels.items() if stopped}
-        back = [delivery for _, delivery in self._contended if delivery.queue in paused]
-        self._contended = [(group, d) for group, d in self._contended if d.queue not in paused]
+        back = self._contended.take_queues(paused)
         for group in self._groups:
             group.set_levels(levels)
             if paused and group.threads.buffered:

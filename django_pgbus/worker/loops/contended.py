@@ -1,0 +1,56 @@
+"""Claimed jobs that cannot start yet, because another transaction has locked the slot, key or event claim they need."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.worker.pools.queue_group import QueueGroup
+
+
+class ContendedJobs:
+    """The lock-contended jobs of one process, oldest first. Only the fetch loop's thread uses this class."""
+
+    def __init__(self) -> None:
+        self._jobs: list[tuple[QueueGroup, Delivery]] = []
+        self.retry_at = 0.0  # monotonic time of the next retry
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    def add(self, group: QueueGroup, deliveries: Iterable[Delivery]) -> None:
+        """Add jobs that were claimed for `group`."""
+        self._jobs += [(group, delivery) for delivery in deliveries]
+
+    def all(self) -> list[Delivery]:
+        """Return all jobs without removing them."""
+        return [delivery for _, delivery in self._jobs]
+
+    def clear(self) -> None:
+        """Remove all jobs."""
+        self._jobs = []
+
+    def count(self, group: QueueGroup) -> int:
+        """Return the number of jobs claimed for `group`. The fetch loop reserves capacity for them."""
+        return sum(owner is group for owner, _ in self._jobs)
+
+    def newest_if_suspect(self) -> Delivery | None:
+        """Return the most recently added job if it is a suspect."""
+        return next((delivery for _, delivery in self._jobs[-1:] if delivery.level.suspect), None)
+
+    def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
+        """Remove and return the jobs of `group`. A suspect runs in isolation, so it stays until the buffer is empty."""
+        taken = [
+            delivery
+            for owner, delivery in self._jobs
+            if owner is group and not (delivery.level.suspect and group.threads.buffered)
+        ]
+        ids = set(map(id, taken))
+        self._jobs = [(owner, delivery) for owner, delivery in self._jobs if id(delivery) not in ids]
+        return taken
+
+    def take_queues(self, queues: Container[str]) -> list[Delivery]:
+        """Remove and return the jobs that belong to these queues."""
+        taken = [delivery for _, delivery in self._jobs if delivery.queue in queues]
+        self._jobs = [(owner, delivery) for owner, delivery in self._jobs if delivery.queue not in queues]
+        return taken
