@@ -24,6 +24,7 @@ from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Me
 from django_pgbus.queues import wake
 from django_pgbus.streams import groups, logs, retry_entries
 from django_pgbus.tasks.execution import runnable
+from django_pgbus.worker.loops import group_runner
 from django_pgbus.worker.loops import streams as loop_streams
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401
@@ -934,10 +935,10 @@ def after_a_find_the_search_rests(monkeypatch, seconds: float) -> list[int]:
     def searched(*args, **kwargs):
         found = search(*args, **kwargs)
         positions.extend(alone.position for alone in found)
-        monkeypatch.setattr(loop_streams, "SLOW_SEARCH_SECONDS", 0.0 if found else float("inf"))
+        monkeypatch.setattr(group_runner, "SLOW_SEARCH_SECONDS", 0.0 if found else float("inf"))
         return found
 
-    monkeypatch.setattr(loop_streams, "SEARCH_BACKOFF_FACTOR", mock.MagicMock(__mul__=lambda self, took: seconds))
+    monkeypatch.setattr(group_runner, "SEARCH_BACKOFF_FACTOR", mock.MagicMock(__mul__=lambda self, took: seconds))
     monkeypatch.setattr(retry_entries, "claim", searched)
     return positions
 
@@ -966,7 +967,7 @@ def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monke
 
 
 def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkeypatch):
-    entries = 2 * loop_streams.MAX_RETRY_ENTRIES_PER_CLAIM + 5
+    entries = 2 * group_runner.MAX_RETRY_ENTRIES_PER_CLAIM + 5
     a_stream(entries=entries)
     done = failing_at_first(entries)
     after_a_find_the_search_rests(monkeypatch, 3600)
@@ -980,7 +981,7 @@ def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkey
     monkeypatch.setattr(retry_entries, "claim", searched)
     with a_worker(**FOLLOW):
         until(lambda: len(done) == entries)
-    assert began_at == [0, loop_streams.MAX_RETRY_ENTRIES_PER_CLAIM, 2 * loop_streams.MAX_RETRY_ENTRIES_PER_CLAIM]
+    assert began_at == [0, group_runner.MAX_RETRY_ENTRIES_PER_CLAIM, 2 * group_runner.MAX_RETRY_ENTRIES_PER_CLAIM]
 
 
 def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkeypatch):
@@ -990,7 +991,7 @@ def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkey
     write = loop_streams.StreamLoop._write
 
     def after_a_slow_search_in_vain(self, runner, ended):
-        runner.waits_for_keys, runner.next_full_search = True, time.monotonic() + 0.5
+        runner._waits_for_keys, runner._next_full_search = True, time.monotonic() + 0.5
         write(self, runner, ended)
         self._next_look = 0.0
 
@@ -1402,7 +1403,8 @@ def searching(monkeypatch):
     """A follower, its one lane, and a clock by which a search for entries on their own takes a minute and finds none."""
     a_stream()
     now = [1000.0]
-    monkeypatch.setattr(loop_streams, "time", mock.Mock(monotonic=lambda: now[0]))
+    for module in (loop_streams, group_runner):
+        monkeypatch.setattr(module, "time", mock.Mock(monotonic=lambda: now[0]))
     monkeypatch.setattr(retry_entries, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
     calls = dict.fromkeys(["watch", "on_deadline_set", "on_progress", "on_lease_lost"], mock.Mock())
     one = loop_streams.StreamLoop(plan=a_plan(), worker=uuid.uuid4(), consumers=[a_group(by_account)], **calls)
@@ -1413,7 +1415,7 @@ def searching(monkeypatch):
 def test_a_search_that_has_waited_for_a_lock_does_not_rest_for_ten_times_as_long(searching):
     one, runner, now = searching
     one._claim_retries(runner)
-    assert 0 < runner.next_full_search - now[0] <= loop_streams.MAX_SEARCH_BACKOFF_SECONDS
+    assert 0 < runner._next_full_search - now[0] <= group_runner.MAX_SEARCH_BACKOFF_SECONDS
 
 
 def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searching):
@@ -1421,7 +1423,7 @@ def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searchin
     one, runner, _ = searching
     one._claim_retries(runner)
     one._claim_retries(runner)
-    assert runner.waits_for_keys
+    assert runner._waits_for_keys
 
 
 def test_one_that_may_not_claim_does_not_ask_without_a_pause_for_what_is_due(searching):

@@ -10,15 +10,15 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from queue import SimpleQueue
-from typing import Final
+from typing import Any, Final
 
 from django.core.cache import caches
 from django.db import connections
 
 from django_pgbus.queues import proxy_renewals
-from django_pgbus.streams import retry_entries
+from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import handling, retries
+from django_pgbus.streams.consuming import handling, leases, retries
 from django_pgbus.streams.consuming.fence import Fence
 from django_pgbus.streams.consuming.handling import Handled
 from django_pgbus.streams.consuming.leases import GroupId, Range
@@ -29,6 +29,12 @@ from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after
 
 PREFETCH_RANGES: Final = 1  # ranges claimed in advance while the handler is busy
 KEY_CHECK_SECONDS: Final = 0.01  # between checks for keys that an earlier range still holds
+# A gap is probed at intervals of a twentieth of its age, within these bounds.
+GAP_PROBE_BOUNDS_SECONDS: Final = (0.005, 0.25)
+MAX_RETRY_ENTRIES_PER_CLAIM: Final = 20
+SLOW_SEARCH_SECONDS: Final = 0.02  # a slower search for retry entries has skipped over one key's backlog
+SEARCH_BACKOFF_FACTOR: Final = 10  # after a slow search, wait this many times its duration
+MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0  # the search may have been slow only because it waited for a lock
 
 
 @dataclass(slots=True, eq=False)
@@ -52,7 +58,7 @@ class GroupRunner:
     """Runs one consumer group's handler on one item at a time, and holds the stream loop's state for that group."""
 
     def __init__(
-        self, consumer: Consumer, watch: Watch, on_deadline_set: Callable[[], None], on_result: Callable[[], None]
+        self, consumer: Consumer, watch: Watch, on_deadline_set: Callable[[], None], on_item_done: Callable[[], None]
     ) -> None:
         self.consumer = consumer
         self.group: GroupId | None = None
@@ -66,21 +72,21 @@ class GroupRunner:
         self.backoff_until = 0.0
         self.has_expired_range = False  # a range's lease has expired, so it can be reclaimed
         self.may_have_work = True  # the next claim may find entries
-        self.at_gap = False  # the last claim stopped at an uncommitted position
+        self._at_gap = False  # the last claim stopped at an uncommitted position
         self.fast_poll_until = 0.0
-        self.blocked_since: float | None = None  # since when entries have been waiting behind a gap
+        self._blocked_since: float | None = None  # since when entries have been waiting behind a gap
         self.due_at = 0.0  # monotonic time at which the next retry entry is due
         self.claimed_retries_last = False  # the last claim took retry entries, not a range
-        self.waits_for_keys = False  # the due retry entries wait for earlier ones with the same key
-        self.freed_keys: set[str] = set()  # keys of the retry entries that ended since the last search
-        self.next_full_search = 0.0  # when retry entries may next be searched from the start
-        self.searched_to = 0  # where the last search reached its limit; 0 if it reached the end
+        self._waits_for_keys = False  # the due retry entries wait for earlier ones with the same key
+        self._freed_keys: set[str] = set()  # keys of the retry entries that ended since the last search
+        self._next_full_search = 0.0  # when retry entries may next be searched from the start
+        self._searched_to = 0  # where the last search reached its limit; 0 if it reached the end
         self.pending_token: uuid.UUID | None = None  # the token of a claim whose reply has not arrived
         self.done: deque[Range] = deque()  # handled ranges, which the next claim commits
         self.ended: deque[WorkResult] = deque()
         self._watch = watch
         self._on_deadline_set = on_deadline_set
-        self._on_result = on_result
+        self._on_item_done = on_item_done
         self._lock = threading.Lock()
         self._items: SimpleQueue[WorkItem | None] = SimpleQueue()
         self._held: set[Range | Alone] = set()
@@ -130,10 +136,10 @@ class GroupRunner:
     def forget_server(self) -> None:
         """Discard cached ids and positions after a failover. The new server may have reused them."""
         self.group = None
-        self.claimed = self.searched_to = 0
-        self.due_at = self.next_full_search = 0.0
-        self.blocked_since = None
-        self.has_expired_range = self.at_gap = self.waits_for_keys = False
+        self.claimed = self._searched_to = 0
+        self.due_at = self._next_full_search = 0.0
+        self._blocked_since = None
+        self.has_expired_range = self._at_gap = self._waits_for_keys = False
 
     def stop(self) -> None:
         """Start no more handler calls. Items that have not started are released."""
@@ -142,6 +148,122 @@ class GroupRunner:
     def end(self) -> None:
         """Make the handler thread exit after the queued items."""
         self._items.put(None)
+
+    # --- the cursor and gaps (uncommitted positions); called by the stream loop -------------------------
+
+    def observe(self, row: Any, now: float) -> None:
+        """Update the cursor and the visibility horizon from a probe, and decide whether a claim can make progress."""
+        fence = self.fence
+        if row.head < fence.head:  # The server was restored from a snapshot.
+            fence.forget()
+        fence.head = max(fence.head, row.head)
+        fence.settled = max(fence.settled, row.settled_head)
+        fence.prove(row.xmin, (row.pending_head, row.pending_xid))
+        self.claimed = row.claimed
+        self.has_expired_range = row.lapsed
+        if row.head <= row.claimed:
+            self._blocked_since = None
+        elif self._may_pass_gap() or fence.wants_more or self._next_entry_exists():
+            self.may_have_work = True
+        elif self._blocked_since is None:
+            self._blocked_since = now
+
+    def suspend(self) -> None:
+        """Stop watching for gaps and due retry entries, because the group is paused or halted."""
+        self._blocked_since = None
+        self.due_at = float("inf")
+        if self.refused:
+            self.fence.forget()
+
+    def gap_probe_interval(self, now: float) -> float:
+        """Return the seconds until the gap that blocks this group should be probed again, or infinity without a gap."""
+        if self._blocked_since is None:
+            return float("inf")
+        shortest, longest = GAP_PROBE_BOUNDS_SECONDS
+        return min(longest, max(shortest, (now - self._blocked_since) / 20))
+
+    def prepare_claim(self) -> None:
+        """If the last claim stopped at a gap, find out whether the next one may skip it. `fence` stores the answer."""
+        if self._at_gap:
+            self._may_pass_gap()
+
+    def advance(self, claim: leases.Claim) -> bool:
+        """Record the cursor that a claim returned, and return whether it moved."""
+        assert claim.claimed is not None
+        moved = claim.claimed > self.claimed
+        self.claimed = claim.claimed
+        # Keep claiming while the cursor advances. If it stops at a gap, the next probe decides.
+        self.may_have_work = moved and self.fence.head > self.claimed
+        self._at_gap = self.may_have_work and (claim.range is None or len(claim.range.rows) < self.consumer.limit)
+        if moved:
+            self._blocked_since = None
+        return moved
+
+    def _may_pass_gap(self) -> bool:
+        """Return whether the next claim can skip a gap, if it meets one."""
+        assert self.group is not None
+        if self.fence.settled <= self.claimed:
+            return False
+        return leases.may_pass(self.group, self.fence) or self.fence.passable > self.claimed
+
+    def _next_entry_exists(self) -> bool:
+        assert self.group is not None
+        return bool(sql.NEXT_IS_THERE.of(self.group.stream).tuples(position=self.claimed + 1)[0][0])
+
+    # --- retry entries; called by the stream loop -------------------------------------------------------
+
+    def claim_retries(self, sent: float, *, lease_seconds: float, poll_seconds: float) -> list[Alone]:
+        """
+        Claim the retry entries that are due. `sent` is the current monotonic time.
+
+        A search from the start is slow if it has to skip one key's backlog, so a slow search is not repeated for a while.
+        Until then, claims continue from where that search stopped. Once they reach the end, they check only the keys
+        whose entries have just been handled.
+        """
+        assert self.group is not None
+        self.due_at = sent + poll_seconds
+        if from_start := sent >= self._next_full_search:
+            self._freed_keys.clear()
+        if from_start or self._searched_to:
+            after = 0 if from_start else self._searched_to
+            found = retry_entries.claim(
+                self.group, after=after, limit=MAX_RETRY_ENTRIES_PER_CLAIM, token=uuid.uuid4(), lease=lease_seconds
+            )
+            self._searched_to = found[-1].position if len(found) == MAX_RETRY_ENTRIES_PER_CLAIM else 0
+        else:
+            freed, self._freed_keys = self._freed_keys, set()
+            found = retry_entries.claim_next(self.group, freed, token=uuid.uuid4(), lease=lease_seconds)
+        if not from_start:
+            self.due_at = min(self.due_at, self._next_full_search)
+        elif (took := time.monotonic() - sent) > SLOW_SEARCH_SECONDS:
+            self._next_full_search = sent + took + min(SEARCH_BACKOFF_FACTOR * took, MAX_SEARCH_BACKOFF_SECONDS)
+        if from_start or found:
+            self._waits_for_keys = not found
+        return found
+
+    def has_claimable_retries(self, now: float) -> bool:
+        """Return whether a retry entry is due and is not known to be waiting for an earlier one with the same key."""
+        return self.due_at <= now and not self._waits_for_keys
+
+    def on_result(self) -> None:
+        """Record that a handler has finished, which may have freed a key or created a due retry entry."""
+        self._waits_for_keys = False
+
+    def on_key_freed(self, key: str) -> None:
+        """Record that a retry entry has ended, so the next one with its key can be claimed."""
+        self._freed_keys.add(key)
+
+    def on_entries_failed(self) -> None:
+        """Search for retry entries in the next round, because a handler has just failed for some entries."""
+        self.due_at = 0.0
+
+    def on_range_split(self) -> None:
+        """Search for retry entries in the next round, because a range was split into them."""
+        self.due_at, self._waits_for_keys = 0.0, False
+
+    def on_retries_routed(self, *, found: bool, next_at: float) -> None:
+        """Record an attempt to route leftover retry entries into queues, and when to try again."""
+        self.due_at, self._waits_for_keys = next_at, not found
 
     # --- the handler thread -----------------------------------------------------------------------------
 
@@ -191,7 +313,7 @@ class GroupRunner:
                 announce(f"stream {self.consumer.name}", error)
             self.ended.append(WorkResult(item, handled, time.monotonic() - began))
             self._busy = False
-            self._on_result()
+            self._on_item_done()
         self._busy = False
         connections.close_all()
 

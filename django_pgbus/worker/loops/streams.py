@@ -36,14 +36,8 @@ from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem, WorkRe
 FAST_POLL_SECONDS: Final = 0.055
 FAST_POLL_PAUSE_SECONDS: Final = 0.015
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.004
-# A gap is probed at intervals of a twentieth of its age, within these bounds.
-GAP_PROBE_BOUNDS_SECONDS: Final = (0.005, 0.25)
 # Idle probes are this many poll intervals apart, which keeps a streams-only process within 1.5 statements a second.
 IDLE_POLL_FACTOR: Final = 1.25
-MAX_RETRY_ENTRIES_PER_CLAIM: Final = 20
-SLOW_SEARCH_SECONDS: Final = 0.02  # a slower search for retry entries has skipped over one key's backlog
-SEARCH_BACKOFF_FACTOR: Final = 10  # after a slow search, wait this many times its duration
-MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0  # the search may have been slow only because it waited for a lock
 LOG_CHECK_SECONDS: Final = 60.0  # between checks of the log tables' configuration
 DECLARE_RETRY_SECONDS: Final = 15.0
 MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # for a consumer group whose statements keep failing
@@ -257,9 +251,8 @@ class StreamLoop(ConnectedLoop):
             # The last probe must start after the fast-poll window has ended.
             if runner.capacity and self._probed_at < runner.fast_poll_until:
                 waits.append(FAST_POLL_PAUSE_SECONDS)
-            if runner.blocked_since is not None and runner.capacity:
-                shortest, longest = GAP_PROBE_BOUNDS_SECONDS
-                waits.append(min(longest, max(shortest, (now - runner.blocked_since) / 20)))
+            if runner.capacity:
+                waits.append(runner.gap_probe_interval(now))
             if self.may_claim and runner.capacity and runner.group is not None:
                 waits.append(runner.due_at - now)
         wait = max(0.0, min(waits))
@@ -335,10 +328,7 @@ class StreamLoop(ConnectedLoop):
             runner.may_have_work = False
             runner.fence.forget()
         return any(
-            runner.may_have_work
-            or runner.has_expired_range
-            or runner.busy
-            or (runner.due_at <= now and not runner.waits_for_keys)
+            runner.may_have_work or runner.has_expired_range or runner.busy or runner.has_claimable_retries(now)
             for runner in self._runners
         )
 
@@ -352,38 +342,10 @@ class StreamLoop(ConnectedLoop):
         if (reason := groups.why_refused(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
             self._set_halted(runner, reason)
         if runner.refused or runner.paused:
-            runner.blocked_since = None
-            runner.due_at = float("inf")
-            if runner.refused:
-                runner.fence.forget()
+            runner.suspend()
             return False
-        fence = runner.fence
-        if row.head < fence.head:  # The server was restored from a snapshot.
-            fence.forget()
-        fence.head = max(fence.head, row.head)
-        fence.settled = max(fence.settled, row.settled_head)
-        fence.prove(row.xmin, (row.pending_head, row.pending_xid))
-        runner.claimed = row.claimed
-        runner.has_expired_range = row.lapsed
-        if row.head <= row.claimed:
-            runner.blocked_since = None
-        elif self._may_pass(runner) or fence.wants_more or self._next_is_there(runner):
-            runner.may_have_work = True
-        elif runner.blocked_since is None:
-            runner.blocked_since = now
+        runner.observe(row, now)
         return runner.may_have_work
-
-    @staticmethod
-    def _may_pass(runner: GroupRunner) -> bool:
-        """Return whether the next claim can skip a gap, if it meets one."""
-        assert runner.group is not None
-        if runner.fence.settled <= runner.claimed:
-            return False
-        return leases.may_pass(runner.group, runner.fence) or runner.fence.passable > runner.claimed
-
-    def _next_is_there(self, runner: GroupRunner) -> bool:
-        assert runner.group is not None
-        return bool(sql.NEXT_IS_THERE.of(runner.group.stream).tuples(position=runner.claimed + 1)[0][0])
 
     # --- claiming -------------------------------------------------------------------------------------
 
@@ -411,8 +373,7 @@ class StreamLoop(ConnectedLoop):
         in_doubt = done is not None and done.in_doubt
         if done is not None:
             done.in_doubt = True
-        if runner.at_gap:
-            self._may_pass(runner)
+        runner.prepare_claim()
         runner.pending_token = token = groups.new_token()
         sent = time.monotonic()
         known: dict[int, str | None] = {}
@@ -431,15 +392,8 @@ class StreamLoop(ConnectedLoop):
         if claim.elsewhere:
             runner.may_have_work, self._next_probe = False, 0.0
             return False
-        assert claim.claimed is not None
-        moved = claim.claimed > runner.claimed
-        runner.claimed = claim.claimed
-        # Keep claiming while the cursor advances. If it stops at a gap, probe again.
-        runner.may_have_work = moved and runner.fence.head > runner.claimed
-        runner.at_gap = runner.may_have_work and (claim.range is None or len(claim.range.rows) < runner.consumer.limit)
-        if moved:
-            runner.blocked_since = None
-        else:
+        moved = runner.advance(claim)
+        if not moved:
             self._next_probe = 0.0
         if claim.range is not None:
             self._start_lease(claim.range, sent)
@@ -502,42 +456,18 @@ class StreamLoop(ConnectedLoop):
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.take_apart(found, held, "")
             signals.range_taken_apart.send_robust(sender=type(self), **self._signal_args(runner, found), count=count)
-            runner.due_at, runner.waits_for_keys = 0.0, False
+            runner.on_range_split()
         else:
             runner.put(WorkItem(found, known))
         self.idle = False
 
     def _claim_retries(self, runner: GroupRunner) -> bool:
-        """
-        Claim the retry entries that are due.
-
-        A search from the start is slow if it has to skip one key's backlog, so a slow search is not repeated for a while.
-        Until then, claims continue from where that search stopped. Once they reach the end, they check only the keys
-        whose entries have just been handled.
-        """
-        assert runner.group is not None
+        """Claim the retry entries that are due, and queue them for the handler."""
         sent = time.monotonic()
-        runner.due_at = sent + self._plan.poll
-        if from_start := sent >= runner.next_full_search:
-            runner.freed_keys.clear()
-        if from_start or runner.searched_to:
-            after = 0 if from_start else runner.searched_to
-            found = retry_entries.claim(
-                runner.group, after=after, limit=MAX_RETRY_ENTRIES_PER_CLAIM, token=uuid.uuid4(), lease=self._plan.lease
-            )
-            runner.searched_to = found[-1].position if len(found) == MAX_RETRY_ENTRIES_PER_CLAIM else 0
-        else:
-            freed, runner.freed_keys = runner.freed_keys, set()
-            found = retry_entries.claim_next(runner.group, freed, token=uuid.uuid4(), lease=self._plan.lease)
-        if not from_start:
-            runner.due_at = min(runner.due_at, runner.next_full_search)
-        elif (took := time.monotonic() - sent) > SLOW_SEARCH_SECONDS:
-            runner.next_full_search = sent + took + min(SEARCH_BACKOFF_FACTOR * took, MAX_SEARCH_BACKOFF_SECONDS)
+        found = runner.claim_retries(sent, lease_seconds=self._plan.lease, poll_seconds=self._plan.poll)
         for entry in found:
             self._start_lease(entry, sent)
             runner.put(WorkItem(entry))
-        if from_start or found:
-            runner.waits_for_keys = not found
         if found:
             self.idle = False
             self._next_probe = 0.0
@@ -553,7 +483,7 @@ class StreamLoop(ConnectedLoop):
         runner.has_expired_range = False
         found = routing.route_claimed(runner.consumer, runner.group, worker=self._worker, lease=self._plan.lease)
         if is_due:
-            runner.due_at, runner.waits_for_keys = now + self._plan.poll, not found
+            runner.on_retries_routed(found=found, next_at=now + self._plan.poll)
         if found:
             self._next_probe = 0.0
             self._next_progress_write = min(self._next_progress_write, now + PROGRESS_WRITE_SECONDS)
@@ -578,7 +508,7 @@ class StreamLoop(ConnectedLoop):
 
     def _write(self, runner: GroupRunner, ended: WorkResult) -> None:
         lease, handled = ended.item.lease, ended.handled
-        runner.waits_for_keys = False  # This result may have freed a key or created a due retry entry.
+        runner.on_result()
         if isinstance(lease, Alone):
             self._write_retry(runner, lease, handled, ended.seconds)
             return
@@ -622,7 +552,7 @@ class StreamLoop(ConnectedLoop):
             retry_entries.release(lease)
         self._release(runner, lease, ended=not lost)
         if lease.key is not None:
-            runner.freed_keys.add(lease.key)
+            runner.on_key_freed(lease.key)
         if isinstance(handled, handling.Handled):
             self._report_handled(runner, handled, seconds)
         else:
@@ -650,7 +580,7 @@ class StreamLoop(ConnectedLoop):
                 signals.entry_failed.send_robust(position=failure.position, delay=failure.delay, **error, **named)
         self.failed += sum(failure.attempts for failure in failures)
         if failures:
-            runner.due_at = 0.0
+            runner.on_entries_failed()
 
     def _commit_done(self, runner: GroupRunner) -> bool:
         """Commit the handled ranges now, without waiting for the next claim to do it."""
