@@ -15,6 +15,7 @@ from django_pgbus import Stream
 from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.log_statement import log_table
+from django_pgbus.worker.loops.stream_claims import StreamClaimer
 from django_pgbus.worker.loops.streams import StreamLoop
 from tests.line import COMMITTED
 from tests.races.guards import fails_if
@@ -128,7 +129,7 @@ def test_an_idle_follower_takes_no_transaction_id(log, options):
     with followed(consumer) as worker:
         worker.until_handled(stream.head())
         worker.steps(3)
-        worker.follower._next_progress_write = float("inf")
+        worker.follower._shared.next_progress_write = float("inf")
         assert ids_taken(worker.steps) == 0
     assert cursor()[0] == stream.head()
 
@@ -199,7 +200,7 @@ class Lost:
 
 def looks_for_no_claim(monkeypatch):
     """if nobody looks for the range of a claim that was not answered"""
-    monkeypatch.setattr(StreamLoop, "_find_lost_claim", lambda self, runner: None)
+    monkeypatch.setattr(StreamClaimer, "find_lost_claim", lambda self, runner: None)
 
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["", "with a key"])

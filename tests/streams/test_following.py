@@ -24,8 +24,9 @@ from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Me
 from django_pgbus.queues import wake
 from django_pgbus.streams import groups, logs, retry_entries
 from django_pgbus.tasks.execution import runnable
-from django_pgbus.worker.loops import group_runner
+from django_pgbus.worker.loops import group_runner, stream_claims
 from django_pgbus.worker.loops import streams as loop_streams
+from django_pgbus.worker.loops.stream_results import ResultWriter
 from tests.events.test_publishing import heard
 from tests.line import long_up  # noqa: F401
 from tests.running import a_plan, a_worker, run_burst
@@ -988,14 +989,14 @@ def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkey
     """The last search had found that all that is due waits for its key; that says nothing of what has failed since."""
     a_stream(entries=1)
     done = failing_at_first(1)
-    write = loop_streams.StreamLoop._write
+    write = ResultWriter.write
 
     def after_a_slow_search_in_vain(self, runner, ended):
         runner._waits_for_keys, runner._next_full_search = True, time.monotonic() + 0.5
         write(self, runner, ended)
         self._next_look = 0.0
 
-    monkeypatch.setattr(loop_streams.StreamLoop, "_write", after_a_slow_search_in_vain)
+    monkeypatch.setattr(ResultWriter, "write", after_a_slow_search_in_vain)
     follow()
     assert done == [1]
 
@@ -1403,7 +1404,7 @@ def searching(monkeypatch):
     """A follower, its one lane, and a clock by which a search for entries on their own takes a minute and finds none."""
     a_stream()
     now = [1000.0]
-    for module in (loop_streams, group_runner):
+    for module in (loop_streams, stream_claims, group_runner):
         monkeypatch.setattr(module, "time", mock.Mock(monotonic=lambda: now[0]))
     monkeypatch.setattr(retry_entries, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
     calls = dict.fromkeys(["watch", "on_deadline_set", "on_progress", "on_lease_lost"], mock.Mock())
@@ -1414,19 +1415,19 @@ def searching(monkeypatch):
 
 def test_a_search_that_has_waited_for_a_lock_does_not_rest_for_ten_times_as_long(searching):
     one, runner, now = searching
-    one._claim_retries(runner)
+    one._claimer._claim_retries(runner)
     assert 0 < runner._next_full_search - now[0] <= group_runner.MAX_SEARCH_BACKOFF_SECONDS
 
 
 def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searching):
     """Else a burst of several groups would end only if all of them searched in the same round."""
     one, runner, _ = searching
-    one._claim_retries(runner)
-    one._claim_retries(runner)
+    one._claimer._claim_retries(runner)
+    one._claimer._claim_retries(runner)
     assert runner._waits_for_keys
 
 
 def test_one_that_may_not_claim_does_not_ask_without_a_pause_for_what_is_due(searching):
     one, runner, now = searching
-    one.may_claim, one._next_probe, runner.due_at = False, now[0] + 1, 0.0
+    one.may_claim, one._shared.next_probe, runner.due_at = False, now[0] + 1, 0.0
     assert one._seconds_until_work() == 1

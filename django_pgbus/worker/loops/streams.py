@@ -4,6 +4,8 @@ The loop that claims stream ranges for this process, in one thread and on one co
 Each round writes the handlers' results, probes the streams if a probe is due, and claims for every consumer group with
 free capacity. A probe is one read-only statement for all groups. The next range is claimed while the current one is being
 handled, and each claim also commits the previous range. A busy group therefore costs one statement per range.
+
+`stream_claims.py` does the claiming and `stream_results.py` writes the results.
 """
 
 from __future__ import annotations
@@ -15,22 +17,20 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from django.db import transaction
-
 from django_pgbus import signals
-from django_pgbus.conf import database
 from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
-from django_pgbus.streams import groups, logs, retry_entries, sql
+from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import handling, keys, leases, routing
+from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
-from django_pgbus.streams.consuming.leases import TAKEN_APART_AFTER, Failure, Lease, Range
-from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import FIRST_BACKOFF_SECONDS, backoff
 from django_pgbus.worker.loops.connected import ConnectedLoop
-from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem, WorkResult
+from django_pgbus.worker.loops.group_runner import GroupRunner
+from django_pgbus.worker.loops.stream_claims import StreamClaimer
+from django_pgbus.worker.loops.stream_results import ResultWriter
+from django_pgbus.worker.loops.stream_state import StreamState
 
 # Producers suppress notifications that closely follow one another, so keep probing this long after each one.
 FAST_POLL_SECONDS: Final = 0.055
@@ -41,7 +41,6 @@ IDLE_POLL_FACTOR: Final = 1.25
 LOG_CHECK_SECONDS: Final = 60.0  # between checks of the log tables' configuration
 DECLARE_RETRY_SECONDS: Final = 15.0
 MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # for a consumer group whose statements keep failing
-PROGRESS_WRITE_SECONDS: Final = 1.0  # between writes of the position up to which a group is done
 
 # A server crash can lose recent claims and commits of ranges. Those ranges are handled again, as after a worker crash.
 ASYNC_COMMIT = SessionSettings(sql="SELECT set_config('synchronous_commit', 'off', false)")
@@ -64,23 +63,19 @@ class StreamLoop(ConnectedLoop):
         on_lease_lost: Callable[[], None],
     ) -> None:
         super().__init__()
-        self._plan = plan
-        self._worker = worker
+        self._shared = StreamState(plan, worker, type(self), on_progress, idle=not consumers)
+        self._claimer = StreamClaimer(self._shared)
+        self._results = ResultWriter(self._shared)
         self._runners = [GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake) for consumer in consumers]
-        self._on_progress = on_progress
         self._on_lease_lost = on_lease_lost
-        self._system = ""
         self._server: str | None = None
         self._notifications: deque[int] = deque()
-        self._next_probe = 0.0
         self._probed_at = 0.0
         self._next_check = 0.0
-        self._next_progress_write = float("inf")
         self._declare_at = 0.0
         self._draining = False
-        self.drained = self.idle = not consumers
+        self.drained = not consumers
         self.empty_at = 0.0 if consumers else float("inf")  # start of the last probe that found nothing
-        self.failed = 0  # number of failed entries
         self.may_claim = True
 
     # --- called from other threads ----------------------------------------------------------------------
@@ -93,7 +88,7 @@ class StreamLoop(ConnectedLoop):
 
     def catch_up(self) -> None:
         """Probe all groups once, because notifications may have been missed."""
-        self._next_probe = 0.0
+        self._shared.next_probe = 0.0
         self.wake()
 
     def drain(self) -> None:
@@ -102,6 +97,16 @@ class StreamLoop(ConnectedLoop):
         for runner in self._runners:
             runner.stop()
         self.wake()
+
+    @property
+    def idle(self) -> bool:
+        """Return whether the last probe found no work, and nothing has been claimed since."""
+        return self._shared.idle
+
+    @property
+    def failed(self) -> int:
+        """Return the number of entries that have failed in this process."""
+        return self._shared.failed
 
     @property
     def names(self) -> str:
@@ -120,7 +125,7 @@ class StreamLoop(ConnectedLoop):
             return
         sent = time.monotonic()
         holds = {lease: lease.holds for lease in held}
-        gone = leases.renew([one for ones in holds.values() for one in ones], self._plan.lease)
+        gone = leases.renew([one for ones in holds.values() for one in ones], self._shared.plan.lease)
         for lease in held:
             if not gone.isdisjoint(holds[lease]):
                 lease.superseded = True
@@ -144,7 +149,7 @@ class StreamLoop(ConnectedLoop):
     def connected(self) -> None:
         """Pin the query plans and discard earlier observations, which are valid only for the server they came from."""
         server = sql.SERVER.row().server  # Read first, so that the next probe detects a failover during the checks.
-        self._system = check_session()
+        self._shared.system = check_session()
         PIN_PLANS.hold()
         ASYNC_COMMIT.hold()
         if self._server not in {None, server}:
@@ -158,7 +163,7 @@ class StreamLoop(ConnectedLoop):
         if self._declare_at < float("inf"):  # The connection was lost before all groups were found.
             self._declare_at = 0.0
         # A killed worker may have committed ranges without recording the group's progress.
-        self._next_probe = self._next_check = self._next_progress_write = 0.0
+        self._shared.next_probe = self._next_check = self._shared.next_progress_write = 0.0
 
     def _forget_server(self) -> None:
         """Look up the groups again, and stop the handlers whose leases did not reach the new server."""
@@ -190,16 +195,16 @@ class StreamLoop(ConnectedLoop):
         self._read_notifications()
         self._check_logs()
         began = time.monotonic()
-        found_nothing = began >= self._next_probe and not self._probe()
+        found_nothing = began >= self._shared.next_probe and not self._probe()
         claimed = False
         for runner in self._runners:
             claimed |= self._run_isolated(runner, self._advance)
         if found_nothing and not claimed:
-            self.idle = not any(runner.busy or runner.done for runner in self._runners)
+            self._shared.idle = not any(runner.busy or runner.done for runner in self._runners)
             self.empty_at = began
         self._roll_forward()
         if claimed:
-            self._next_probe = min(self._next_probe, time.monotonic() + PAUSE_AFTER_CLAIM_SECONDS)
+            self._shared.next_probe = min(self._shared.next_probe, time.monotonic() + PAUSE_AFTER_CLAIM_SECONDS)
             return 0.0
         return self._seconds_until_work()
 
@@ -223,27 +228,27 @@ class StreamLoop(ConnectedLoop):
         return done
 
     def _settle(self, runner: GroupRunner) -> bool:
-        self._find_lost_claim(runner)
+        self._claimer.find_lost_claim(runner)
         while runner.ended:
-            self._write(runner, runner.ended[0])
+            self._results.write(runner, runner.ended[0])
             runner.ended.popleft()
-            self._on_progress()
+            self._shared.on_progress()
         return False
 
     def _advance(self, runner: GroupRunner) -> bool:
         if runner.failures:  # The claim may be the failing statement, so commit finished ranges without it.
-            self._commit_done(runner)
+            self._results.commit_done(runner)
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
-        claimed = claims and self._claim(runner)
+        claimed = claims and self._claimer.claim(runner)
         if runner.done and not (claims and runner.may_have_work and runner.capacity):
-            self._commit_done(runner)
+            self._results.commit_done(runner)
         runner.failures = 0
         return claimed
 
     def _seconds_until_work(self) -> float:
         """Return the seconds until any consumer group needs attention."""
         now = time.monotonic()
-        waits = [self._next_probe - now, self._next_progress_write - now]
+        waits = [self._shared.next_probe - now, self._shared.next_progress_write - now]
         for runner in self._runners:
             if now < runner.backoff_until:
                 waits.append(runner.backoff_until - now)
@@ -257,7 +262,7 @@ class StreamLoop(ConnectedLoop):
                 waits.append(runner.due_at - now)
         wait = max(0.0, min(waits))
         # Whatever ends the wait, the next round starts with a probe.
-        self._next_probe = min(self._next_probe, now + wait)
+        self._shared.next_probe = min(self._shared.next_probe, now + wait)
         return wait
 
     def _find_groups(self) -> None:
@@ -305,7 +310,7 @@ class StreamLoop(ConnectedLoop):
             for runner in self._runners:
                 if runner.group is not None and runner.group.stream == stream and not (runner.paused or runner.refused):
                     runner.fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
-                    self._next_probe = 0.0
+                    self._shared.next_probe = 0.0
 
     # --- probing ----------------------------------------------------------------------------------------
 
@@ -313,8 +318,8 @@ class StreamLoop(ConnectedLoop):
         """Read the state of all groups, and return whether there may be something to claim."""
         runners = {runner.group.id: runner for runner in self._runners if runner.group is not None}
         self._probed_at = now = time.monotonic()
-        self._next_probe = now + self._plan.poll * IDLE_POLL_FACTOR
-        rows = groups.probe(list(runners), self._system)
+        self._shared.next_probe = now + self._shared.plan.poll * IDLE_POLL_FACTOR
+        rows = groups.probe(list(runners), self._shared.system)
         if rows and rows[0].server != self._server:  # A pooler has kept the connection through a failover.
             self.connected()
             return True
@@ -347,274 +352,21 @@ class StreamLoop(ConnectedLoop):
         runner.observe(row, now)
         return runner.may_have_work
 
-    # --- claiming -------------------------------------------------------------------------------------
-
-    def _claim(self, runner: GroupRunner) -> bool:
-        """Claim as much as the runner has capacity for, and return whether anything was found."""
-        found = False
-        if runner.consumer.route_to is not None:
-            return self._route_claimed(runner) or self._route(runner)
-        ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
-        if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
-            # Retry entries alternate with ranges, so that entries which keep failing cannot starve new ones.
-            runner.claimed_retries_last = self._claim_retries(runner)
-            found |= runner.claimed_retries_last
-        if runner.capacity and runner.has_expired_range:
-            runner.has_expired_range = runner.claimed_retries_last = False
-            found |= self._reclaim(runner)
-        if runner.capacity and runner.may_have_work:
-            runner.claimed_retries_last = False
-            found |= self._claim_range(runner)
-        return found
-
-    def _claim_range(self, runner: GroupRunner) -> bool:
-        assert runner.group is not None
-        done = runner.done[0] if runner.done and runner.consumer.key is None else None
-        in_doubt = done is not None and done.in_doubt
-        if done is not None:
-            done.in_doubt = True
-        runner.prepare_claim()
-        runner.pending_token = token = groups.new_token()
-        sent = time.monotonic()
-        known: dict[int, str | None] = {}
-        if runner.consumer.key is None:
-            claim = self._send_claim(runner, token, done)
-        else:
-            with transaction.atomic(using=database()):
-                claim = self._send_claim(runner, token, None, is_first=True)
-                if claim.range is not None:
-                    known = handling.keys_of(runner.consumer, claim.range.rows)
-                    keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
-        runner.pending_token = None
-        if done is not None:
-            runner.done.popleft()
-            self._release(runner, done, ended=claim.freed or in_doubt)
-        if claim.elsewhere:
-            runner.may_have_work, self._next_probe = False, 0.0
-            return False
-        moved = runner.advance(claim)
-        if not moved:
-            self._next_probe = 0.0
-        if claim.range is not None:
-            self._start_lease(claim.range, sent)
-            runner.put(WorkItem(claim.range, known))
-            self.idle = False
-        return moved
-
-    def _start_lease(self, lease: Lease, sent: float) -> None:
-        """Count the lease from the time its claim was sent."""
-        lease.confirmed_at, lease.lasts = sent, self._plan.lease
-
-    def _send_claim(
-        self, runner: GroupRunner, token: uuid.UUID, done: Range | None, *, is_first: bool = False
-    ) -> leases.Claim:
-        assert runner.group is not None
-        return leases.claim(
-            runner.group,
-            runner.fence,
-            runner.claimed,
-            system=self._system,
-            limit=runner.consumer.limit,
-            worker=self._worker,
-            lease=self._plan.lease,
-            token=token,
-            done=None if done is None else done.token,
-            is_first=is_first,
-        )
-
-    def _find_lost_claim(self, runner: GroupRunner) -> None:
-        """Recover the range of a claim whose reply was lost with the connection."""
-        if runner.pending_token is None or runner.group is None:
-            return
-        found = leases.find(runner.group, runner.pending_token)
-        runner.pending_token = None
-        if found is not None:
-            self._resume(runner, found, time.monotonic() - self._plan.lease / 2)
-
-    def _reclaim(self, runner: GroupRunner) -> bool:
-        """Take over a range whose lease has expired."""
-        assert runner.group is not None
-        runner.pending_token = token = groups.new_token()
-        sent = time.monotonic()
-        found = leases.reclaim(runner.group, worker=self._worker, lease=self._plan.lease, token=token)
-        runner.pending_token = None
-        if found is None:
-            return False
-        if found.reclaims > 0:
-            signals.range_reclaimed.send_robust(
-                sender=type(self), **self._signal_args(runner, found), reclaims=found.reclaims
-            )
-        runner.has_expired_range = True  # There may be more.
-        self._resume(runner, found, sent)
-        return True
-
-    def _resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
-        """Queue a range that was claimed before. If it keeps crashing workers, split it into retry entries instead."""
-        self._start_lease(found, confirmed_at)
-        known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
-        if found.reclaims >= TAKEN_APART_AFTER:
-            held = {position: key for position, key in known.items() if key is not None}
-            count = leases.take_apart(found, held, "")
-            signals.range_taken_apart.send_robust(sender=type(self), **self._signal_args(runner, found), count=count)
-            runner.on_range_split()
-        else:
-            runner.put(WorkItem(found, known))
-        self.idle = False
-
-    def _claim_retries(self, runner: GroupRunner) -> bool:
-        """Claim the retry entries that are due, and queue them for the handler."""
-        sent = time.monotonic()
-        found = runner.claim_retries(sent, lease_seconds=self._plan.lease, poll_seconds=self._plan.poll)
-        for entry in found:
-            self._start_lease(entry, sent)
-            runner.put(WorkItem(entry))
-        if found:
-            self.idle = False
-            self._next_probe = 0.0
-        return bool(found)
-
-    def _route_claimed(self, runner: GroupRunner) -> bool:
-        """Route the ranges and retry entries left over from before the group was changed to route into queues."""
-        now = time.monotonic()
-        is_due = runner.due_at <= now
-        if not (runner.has_expired_range or is_due):
-            return False
-        assert runner.group is not None
-        runner.has_expired_range = False
-        found = routing.route_claimed(runner.consumer, runner.group, worker=self._worker, lease=self._plan.lease)
-        if is_due:
-            runner.on_retries_routed(found=found, next_at=now + self._plan.poll)
-        if found:
-            self._next_probe = 0.0
-            self._next_progress_write = min(self._next_progress_write, now + PROGRESS_WRITE_SECONDS)
-            self._on_progress()
-        return found
-
-    def _route(self, runner: GroupRunner) -> bool:
-        """Route new entries into queues. Return whether there may be more."""
-        if not runner.may_have_work:
-            return False
-        assert runner.group is not None
-        moved = routing.route(runner.consumer, runner.group, runner.fence, runner.claimed, system=self._system)
-        runner.may_have_work = False
-        if moved is None:
-            self._next_probe = 0.0
-            return False
-        runner.claimed, more = moved
-        self._on_progress()
-        return more
-
-    # --- writing results --------------------------------------------------------------------------------
-
-    def _write(self, runner: GroupRunner, ended: WorkResult) -> None:
-        lease, handled = ended.item.lease, ended.handled
-        runner.on_result()
-        if isinstance(lease, Alone):
-            self._write_retry(runner, lease, handled, ended.seconds)
-            return
-        if not isinstance(handled, handling.Handled):  # The outcome is unknown, so let the lease expire.
-            runner.drop(lease)
-            return
-        if handled.unknown:
-            # The reply to the COMMIT was lost. If the lease still exists, the range was not committed and is handled
-            # again. That counts as a reclaim, because the handler itself may be breaking the connection every time.
-            runner.drop(lease)
-            if (found := leases.begin_again(lease.group, lease.token)) is not None:
-                self._resume(runner, found, lease.confirmed_at)
-            return
-        stored = not handled.lost
-        dead = leases.dead_positions(handled.failures)
-        if handled.ended or handled.lost:
-            self._release(runner, lease, ended=stored)
-        elif handled.upto < lease.high:
-            hand_back = partial(leases.hand_back, lease.token, handled.upto, handled.failures)
-            stored = leases.settle(lease, hand_back, dead=dead)
-            self._release(runner, lease, ended=stored)
-        elif handled.failures or runner.consumer.key is not None:
-            stored = leases.settle(lease, partial(leases.commit, lease.token, handled.failures), dead=dead)
-            self._release(runner, lease, ended=stored)
-        else:
-            if lease not in runner.done:  # This step is repeated if the connection is lost below.
-                runner.done.append(lease)
-            while len(runner.done) > 1:
-                self._commit_done(runner)
-        self._report_handled(runner, handled if stored else handling.Handled(upto=lease.low, lost=True), ended.seconds)
-
-    def _write_retry(
-        self, runner: GroupRunner, lease: Alone, handled: handling.Handled | str | None, seconds: float
-    ) -> None:
-        """Report the outcome of a retry entry or a key's backlog. The handler thread has already stored it."""
-        if isinstance(handled, handling.Handled):
-            lost, unknown = handled.lost, handled.unknown
-        else:
-            lost, unknown = handled == "lost", handled == "unknown"
-        if lost or unknown:  # Release the remainder now instead of waiting for its lease to expire.
-            retry_entries.release(lease)
-        self._release(runner, lease, ended=not lost)
-        if lease.key is not None:
-            runner.on_key_freed(lease.key)
-        if isinstance(handled, handling.Handled):
-            self._report_handled(runner, handled, seconds)
-        else:
-            self.failed += handled in {"put off", "dead"}
-        self._next_probe = 0.0
-
-    def _report_handled(self, runner: GroupRunner, handled: handling.Handled, seconds: float) -> None:
-        self._report_failures(runner, handled.failures)
-        signals.range_handled.send_robust(
-            sender=type(self),
-            stream=runner.consumer.stream,
-            group=runner.consumer.group,
-            entries=handled.entries,
-            failed=len(handled.failures),
-            seconds=seconds,
-        )
-
-    def _report_failures(self, runner: GroupRunner, failures: Sequence[Failure]) -> None:
-        named = {"sender": type(self), "stream": runner.consumer.stream, "group": runner.consumer.group}
-        for failure in failures:
-            error = {"exception": failure.exception, "traceback": failure.traceback, "exc_info": failure.exc_info}
-            if failure.dead is not None:
-                signals.entry_dead_lettered.send_robust(position=failure.position, **error, **named)
-            elif failure.attempts:
-                signals.entry_failed.send_robust(position=failure.position, delay=failure.delay, **error, **named)
-        self.failed += sum(failure.attempts for failure in failures)
-        if failures:
-            runner.on_entries_failed()
-
-    def _commit_done(self, runner: GroupRunner) -> bool:
-        """Commit the handled ranges now, without waiting for the next claim to do it."""
-        while runner.done:
-            lease = runner.done[0]
-            ended = leases.settle(lease, partial(leases.commit, lease.token))
-            runner.done.popleft()
-            self._release(runner, lease, ended=ended)
-        return False
-
-    def _release(self, runner: GroupRunner, lease: Range | Alone, *, ended: bool) -> None:
-        runner.drop(lease)
-        if not ended:
-            signals.range_lost.send_robust(sender=type(self), **self._signal_args(runner, lease))
-        self._next_progress_write = min(self._next_progress_write, time.monotonic() + PROGRESS_WRITE_SECONDS)
-
-    @staticmethod
-    def _signal_args(runner: GroupRunner, lease: Lease) -> dict[str, Any]:
-        low, high = lease.span
-        return {"stream": runner.consumer.stream, "group": runner.consumer.group, "low": low, "high": high}
+    # --- progress and shutdown --------------------------------------------------------------------------
 
     def _roll_forward(self) -> None:
         """Record the position up to which each group is done, if that write is due."""
-        if time.monotonic() >= self._next_progress_write:
-            self._next_progress_write = float("inf")
+        if time.monotonic() >= self._shared.next_progress_write:
+            self._shared.next_progress_write = float("inf")
             groups.roll_forward([runner.group.id for runner in self._runners if runner.group is not None])
 
     def _finish(self) -> float:
         """Keep committing results during shutdown, and set `drained` once no handler is running."""
         for runner in self._runners:
-            self._run_isolated(runner, self._commit_done)
+            self._run_isolated(runner, self._results.commit_done)
         if not self.busy and not self.drained:
-            self._next_progress_write = 0.0
+            self._shared.next_progress_write = 0.0
             self._roll_forward()
             self.drained = True
-            self._on_progress()
+            self._shared.on_progress()
         return 0.1 if any(runner.ended for runner in self._runners) else 3600.0

@@ -1,0 +1,163 @@
+"""Claim stream ranges and retry entries for a consumer group, or route its entries into queues."""
+
+from __future__ import annotations
+
+import time
+import uuid
+
+from django.db import transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.streams import groups
+from django_pgbus.streams.consuming import handling, keys, leases, routing
+from django_pgbus.streams.consuming.leases import Range
+from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
+from django_pgbus.worker.loops.stream_state import StreamState
+
+
+class StreamClaimer:
+    """The claiming half of the stream loop. It runs in that loop's thread and uses its connection."""
+
+    def __init__(self, shared: StreamState) -> None:
+        self._shared = shared
+
+    def claim(self, runner: GroupRunner) -> bool:
+        """Claim as much as the runner has capacity for, and return whether anything was found."""
+        found = False
+        if runner.consumer.route_to is not None:
+            return self._route_claimed(runner) or self._route(runner)
+        ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
+        if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
+            # Retry entries alternate with ranges, so that entries which keep failing cannot starve new ones.
+            runner.claimed_retries_last = self._claim_retries(runner)
+            found |= runner.claimed_retries_last
+        if runner.capacity and runner.has_expired_range:
+            runner.has_expired_range = runner.claimed_retries_last = False
+            found |= self._reclaim(runner)
+        if runner.capacity and runner.may_have_work:
+            runner.claimed_retries_last = False
+            found |= self._claim_range(runner)
+        return found
+
+    def _claim_range(self, runner: GroupRunner) -> bool:
+        assert runner.group is not None
+        done = runner.done[0] if runner.done and runner.consumer.key is None else None
+        in_doubt = done is not None and done.in_doubt
+        if done is not None:
+            done.in_doubt = True
+        runner.prepare_claim()
+        runner.pending_token = token = groups.new_token()
+        sent = time.monotonic()
+        known: dict[int, str | None] = {}
+        if runner.consumer.key is None:
+            claim = self._send_claim(runner, token, done)
+        else:
+            with transaction.atomic(using=database()):
+                claim = self._send_claim(runner, token, None, is_first=True)
+                if claim.range is not None:
+                    known = handling.keys_of(runner.consumer, claim.range.rows)
+                    keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
+        runner.pending_token = None
+        if done is not None:
+            runner.done.popleft()
+            self._shared.release(runner, done, ended=claim.freed or in_doubt)
+        if claim.elsewhere:
+            runner.may_have_work, self._shared.next_probe = False, 0.0
+            return False
+        moved = runner.advance(claim)
+        if not moved:
+            self._shared.next_probe = 0.0
+        if claim.range is not None:
+            self._shared.start_lease(claim.range, sent)
+            runner.put(WorkItem(claim.range, known))
+            self._shared.idle = False
+        return moved
+
+    def _send_claim(
+        self, runner: GroupRunner, token: uuid.UUID, done: Range | None, *, is_first: bool = False
+    ) -> leases.Claim:
+        assert runner.group is not None
+        return leases.claim(
+            runner.group,
+            runner.fence,
+            runner.claimed,
+            system=self._shared.system,
+            limit=runner.consumer.limit,
+            worker=self._shared.worker,
+            lease=self._shared.plan.lease,
+            token=token,
+            done=None if done is None else done.token,
+            is_first=is_first,
+        )
+
+    def find_lost_claim(self, runner: GroupRunner) -> None:
+        """Recover the range of a claim whose reply was lost with the connection."""
+        if runner.pending_token is None or runner.group is None:
+            return
+        found = leases.find(runner.group, runner.pending_token)
+        runner.pending_token = None
+        if found is not None:
+            self._shared.resume(runner, found, time.monotonic() - self._shared.plan.lease / 2)
+
+    def _reclaim(self, runner: GroupRunner) -> bool:
+        """Take over a range whose lease has expired."""
+        assert runner.group is not None
+        runner.pending_token = token = groups.new_token()
+        sent = time.monotonic()
+        found = leases.reclaim(runner.group, worker=self._shared.worker, lease=self._shared.plan.lease, token=token)
+        runner.pending_token = None
+        if found is None:
+            return False
+        if found.reclaims > 0:
+            signals.range_reclaimed.send_robust(
+                sender=self._shared.sender, **self._shared.signal_args(runner, found), reclaims=found.reclaims
+            )
+        runner.has_expired_range = True  # There may be more.
+        self._shared.resume(runner, found, sent)
+        return True
+
+    def _claim_retries(self, runner: GroupRunner) -> bool:
+        """Claim the retry entries that are due, and queue them for the handler."""
+        sent = time.monotonic()
+        found = runner.claim_retries(sent, lease_seconds=self._shared.plan.lease, poll_seconds=self._shared.plan.poll)
+        for entry in found:
+            self._shared.start_lease(entry, sent)
+            runner.put(WorkItem(entry))
+        if found:
+            self._shared.idle = False
+            self._shared.next_probe = 0.0
+        return bool(found)
+
+    def _route_claimed(self, runner: GroupRunner) -> bool:
+        """Route the ranges and retry entries left over from before the group was changed to route into queues."""
+        now = time.monotonic()
+        is_due = runner.due_at <= now
+        if not (runner.has_expired_range or is_due):
+            return False
+        assert runner.group is not None
+        runner.has_expired_range = False
+        found = routing.route_claimed(
+            runner.consumer, runner.group, worker=self._shared.worker, lease=self._shared.plan.lease
+        )
+        if is_due:
+            runner.on_retries_routed(found=found, next_at=now + self._shared.plan.poll)
+        if found:
+            self._shared.next_probe = 0.0
+            self._shared.schedule_progress_write(now)
+            self._shared.on_progress()
+        return found
+
+    def _route(self, runner: GroupRunner) -> bool:
+        """Route new entries into queues. Return whether there may be more."""
+        if not runner.may_have_work:
+            return False
+        assert runner.group is not None
+        moved = routing.route(runner.consumer, runner.group, runner.fence, runner.claimed, system=self._shared.system)
+        runner.may_have_work = False
+        if moved is None:
+            self._shared.next_probe = 0.0
+            return False
+        runner.claimed, more = moved
+        self._shared.on_progress()
+        return more

@@ -1,0 +1,107 @@
+"""Write the results of stream handlers to the database, and send the signals that report them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from django_pgbus import signals
+from django_pgbus.streams import retry_entries
+from django_pgbus.streams.consuming import handling, leases
+from django_pgbus.streams.consuming.leases import Failure
+from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.worker.loops.group_runner import GroupRunner, WorkResult
+from django_pgbus.worker.loops.stream_state import StreamState
+
+
+class ResultWriter:
+    """The committing half of the stream loop. It runs in that loop's thread and uses its connection."""
+
+    def __init__(self, shared: StreamState) -> None:
+        self._shared = shared
+
+    def write(self, runner: GroupRunner, ended: WorkResult) -> None:
+        """Commit or release what a handler has finished with, and send the signals for it."""
+        lease, handled = ended.item.lease, ended.handled
+        runner.on_result()
+        if isinstance(lease, Alone):
+            self._write_retry(runner, lease, handled, ended.seconds)
+            return
+        if not isinstance(handled, handling.Handled):  # The outcome is unknown, so let the lease expire.
+            runner.drop(lease)
+            return
+        if handled.unknown:
+            # The reply to the COMMIT was lost. If the lease still exists, the range was not committed and is handled
+            # again. That counts as a reclaim, because the handler itself may be breaking the connection every time.
+            runner.drop(lease)
+            if (found := leases.begin_again(lease.group, lease.token)) is not None:
+                self._shared.resume(runner, found, lease.confirmed_at)
+            return
+        stored = not handled.lost
+        dead = leases.dead_positions(handled.failures)
+        if handled.ended or handled.lost:
+            self._shared.release(runner, lease, ended=stored)
+        elif handled.upto < lease.high:
+            hand_back = partial(leases.hand_back, lease.token, handled.upto, handled.failures)
+            stored = leases.settle(lease, hand_back, dead=dead)
+            self._shared.release(runner, lease, ended=stored)
+        elif handled.failures or runner.consumer.key is not None:
+            stored = leases.settle(lease, partial(leases.commit, lease.token, handled.failures), dead=dead)
+            self._shared.release(runner, lease, ended=stored)
+        else:
+            if lease not in runner.done:  # This step is repeated if the connection is lost below.
+                runner.done.append(lease)
+            while len(runner.done) > 1:
+                self.commit_done(runner)
+        self._report_handled(runner, handled if stored else handling.Handled(upto=lease.low, lost=True), ended.seconds)
+
+    def _write_retry(
+        self, runner: GroupRunner, lease: Alone, handled: handling.Handled | str | None, seconds: float
+    ) -> None:
+        """Report the outcome of a retry entry or a key's backlog. The handler thread has already stored it."""
+        if isinstance(handled, handling.Handled):
+            lost, unknown = handled.lost, handled.unknown
+        else:
+            lost, unknown = handled == "lost", handled == "unknown"
+        if lost or unknown:  # Release the remainder now instead of waiting for its lease to expire.
+            retry_entries.release(lease)
+        self._shared.release(runner, lease, ended=not lost)
+        if lease.key is not None:
+            runner.on_key_freed(lease.key)
+        if isinstance(handled, handling.Handled):
+            self._report_handled(runner, handled, seconds)
+        else:
+            self._shared.failed += handled in {"put off", "dead"}
+        self._shared.next_probe = 0.0
+
+    def _report_handled(self, runner: GroupRunner, handled: handling.Handled, seconds: float) -> None:
+        self._report_failures(runner, handled.failures)
+        signals.range_handled.send_robust(
+            sender=self._shared.sender,
+            stream=runner.consumer.stream,
+            group=runner.consumer.group,
+            entries=handled.entries,
+            failed=len(handled.failures),
+            seconds=seconds,
+        )
+
+    def _report_failures(self, runner: GroupRunner, failures: Sequence[Failure]) -> None:
+        named = {"sender": self._shared.sender, "stream": runner.consumer.stream, "group": runner.consumer.group}
+        for failure in failures:
+            error = {"exception": failure.exception, "traceback": failure.traceback, "exc_info": failure.exc_info}
+            if failure.dead is not None:
+                signals.entry_dead_lettered.send_robust(position=failure.position, **error, **named)
+            elif failure.attempts:
+                signals.entry_failed.send_robust(position=failure.position, delay=failure.delay, **error, **named)
+        self._shared.failed += sum(failure.attempts for failure in failures)
+        if failures:
+            runner.on_entries_failed()
+
+    def commit_done(self, runner: GroupRunner) -> bool:
+        """Commit the handled ranges now, without waiting for the next claim to do it."""
+        while runner.done:
+            lease = runner.done[0]
+            ended = leases.settle(lease, partial(leases.commit, lease.token))
+            runner.done.popleft()
+            self._shared.release(runner, lease, ended=ended)
+        return False

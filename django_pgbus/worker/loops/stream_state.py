@@ -1,0 +1,67 @@
+"""The state and lease operations that the stream loop shares with its claimer and its result writer."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from django_pgbus import signals
+from django_pgbus.streams.consuming import handling, leases
+from django_pgbus.streams.consuming.leases import TAKEN_APART_AFTER, Lease, Range
+from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
+
+PROGRESS_WRITE_SECONDS: Final = 1.0  # between writes of the position up to which a group is done
+
+
+@dataclass(slots=True, eq=False)
+class StreamState:
+    """State that applies to all consumer groups of a process. Each `GroupRunner` holds the state of one group."""
+
+    plan: ProcessPlan
+    worker: uuid.UUID
+    sender: type  # the sender of the stream signals
+    on_progress: Callable[[], None]  # called after a result was written or entries were routed
+    idle: bool
+    system: str = ""  # the identifier of the PostgreSQL cluster
+    next_probe: float = 0.0  # monotonic time; 0 requests a probe in the next round
+    next_progress_write: float = float("inf")
+    failed: int = 0  # number of failed entries
+
+    def schedule_progress_write(self, now: float) -> None:
+        """Make sure that the groups' progress is written within `PROGRESS_WRITE_SECONDS`."""
+        self.next_progress_write = min(self.next_progress_write, now + PROGRESS_WRITE_SECONDS)
+
+    def start_lease(self, lease: Lease, sent: float) -> None:
+        """Count the lease from the time its claim was sent."""
+        lease.confirmed_at, lease.lasts = sent, self.plan.lease
+
+    def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
+        """Queue a range that was claimed before. If it keeps crashing workers, split it into retry entries instead."""
+        self.start_lease(found, confirmed_at)
+        known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
+        if found.reclaims >= TAKEN_APART_AFTER:
+            held = {position: key for position, key in known.items() if key is not None}
+            count = leases.take_apart(found, held, "")
+            signals.range_taken_apart.send_robust(sender=self.sender, **self.signal_args(runner, found), count=count)
+            runner.on_range_split()
+        else:
+            runner.put(WorkItem(found, known))
+        self.idle = False
+
+    def release(self, runner: GroupRunner, lease: Range | Alone, *, ended: bool) -> None:
+        """Stop tracking a lease. If it was lost instead of ended, send `range_lost`."""
+        runner.drop(lease)
+        if not ended:
+            signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))
+        self.schedule_progress_write(time.monotonic())
+
+    @staticmethod
+    def signal_args(runner: GroupRunner, lease: Lease) -> dict[str, Any]:
+        """Return the arguments that identify a range in the range signals."""
+        low, high = lease.span
+        return {"stream": runner.consumer.stream, "group": runner.consumer.group, "low": low, "high": high}
