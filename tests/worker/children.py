@@ -17,7 +17,7 @@ from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.shutdown import Demands, Level
 
 RUNNING = ("state", {"state": "running"})
-ONE_OF_TWO_RUNS = [("claimed", [(1, 3, False), (2, 1, True)]), ("started", [1])]
+ONE_OF_TWO_RUNS = [("claimed", {None: [(1, 3, False, None), (2, 1, True, None)]}), ("started", [1])]
 
 
 def argument(plan: ProcessPlan) -> str:
@@ -77,7 +77,7 @@ def ends_with(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, repor
 
 def returns(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Do a job and leave in order."""
-    _begin(reports, ("claimed", [(1, 1, False)]), ("started", [1]), ("ended", [1]))
+    _begin(reports, ("claimed", {None: [(1, 1, False, None)]}), ("started", [1]), ("ended", [1]))
     return int(argument(plan))
 
 
@@ -131,7 +131,7 @@ def leaves_a_process(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID
 
 def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Stop every thread of this process by a C call, then go on."""
-    demands = _begin(reports, ("claimed", [(7, 1, False)]), ("started", [7]))
+    demands = _begin(reports, ("claimed", {None: [(7, 1, False, None)]}), ("started", [7]))
 
     def a_job_that_calls_c() -> None:
         ctypes.PyDLL(None).usleep(4_000_000)
@@ -148,7 +148,7 @@ def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, r
 def holds_the_gil_for_good(
     plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str
 ) -> int:
-    demands = _begin(reports, ("claimed", [(7, 1, False)]), ("started", [7]))
+    demands = _begin(reports, ("claimed", {None: [(7, 1, False, None)]}), ("started", [7]))
     threading.Thread(target=ctypes.PyDLL(None).sleep, args=[600]).start()
     _until(demands, Level.KILL)
     return 0
@@ -167,7 +167,11 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
 
     for _ in range(4):
         threading.Thread(target=a_job_in_python).start()
-    for message in (("claimed", [(7, 1, False)]), ("started", [7]), RUNNING):  # Only now may a test suspend it.
+    for message in (
+        ("claimed", {None: [(7, 1, False, None)]}),
+        ("started", [7]),
+        RUNNING,
+    ):  # Only now may a test suspend it.
         reports.send(message)
     _until(demands, Level.DRAIN)
     reports.send(("ended", [7]))
@@ -194,7 +198,7 @@ def talks_much(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, repo
     batch = 200
     for first in range(0, 100_000, batch):
         ids = list(range(first, first + batch))
-        reports.send(("claimed", [(id, 1, False) for id in ids]))
+        reports.send(("claimed", {None: [(id, 1, False, None) for id in ids]}))
         reports.send(("started", ids))
         reports.send(("ended", ids if first + batch < 100_000 else ids[:-1]))
     demands.close()

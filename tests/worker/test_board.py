@@ -55,7 +55,7 @@ def test_a_board_that_is_not_complete_says_nothing():
 
 def test_a_start_whose_report_was_not_sent_is_known_from_the_board():
     ledger = Ledger()
-    ledger.enter(("claimed", [(1, 1, False), (2, 1, False), (3, 1, False)]))
+    ledger.enter(("claimed", {None: [(1, 1, False, None), (2, 1, False, None), (3, 1, False, None)]}))
     ledger.enter(("started", [1]))
     ledger.ran = frozenset({2})
     assert ledger.held() == [

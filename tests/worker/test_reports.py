@@ -6,9 +6,11 @@ import multiprocessing
 import os
 import threading
 import time
+from types import SimpleNamespace
 
 import pytest
 
+from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.reports import HEADER, ReportReader, Reports
 from django_pgbus.worker.supervisor.child_state import Holding, Ledger, TimedOut
 
@@ -81,7 +83,7 @@ def test_a_supervisor_that_is_gone_does_not_disturb_the_child(pipe):
 
 def test_the_books_say_what_is_held():
     ledger = entered(
-        ("claimed", [(1, 5, False), (2, 1, True), (3, 1, False)]),
+        ("claimed", {None: [(1, 5, False, None), (2, 1, True, None), (3, 1, False, None)]}),
         ("started", [1, 2]),
         ("ended", [2]),
         ("state", {"state": "running"}),
@@ -93,18 +95,30 @@ def test_the_books_say_what_is_held():
 
 
 def test_a_start_told_after_the_end_is_none():
-    ledger = entered(("claimed", [(1, 1, False)]), ("ended", [1]), ("started", [1]), ("claimed", [(1, 2, False)]))
+    ledger = entered(
+        ("claimed", {None: [(1, 1, False, None)]}),
+        ("ended", [1]),
+        ("started", [1]),
+        ("claimed", {None: [(1, 2, False, None)]}),
+    )
     assert ledger.held() == [Holding(1, 2, False, False)]
 
 
 def test_a_job_claimed_again_has_not_started_yet():
-    ledger = entered(("claimed", [(1, 1, False)]), ("started", [1]), ("claimed", [(1, 2, True)]))
+    ledger = entered(
+        ("claimed", {None: [(1, 1, False, None)]}), ("started", [1]), ("claimed", {None: [(1, 2, True, None)]})
+    )
     assert ledger.held() == [Holding(1, 2, False, True)]
 
 
 def test_a_hard_timeout_is_told_with_or_without_its_limit():
-    assert entered(("timed_out", 7)).timed_out == TimedOut(7, None, 0.0)
     assert entered(("timed_out", (7, 3, 1.5))).timed_out == TimedOut(7, 3, 1.5)
+
+
+def test_the_timeout_of_a_stream_handler_names_no_job():
+    state = Ledger()
+    Reporter(SimpleNamespace(send=state.enter), None).timed_out(object())
+    assert state.timed_out == TimedOut(0, None, 0.0, None)
 
 
 def test_bookkeeping_is_cheap():
@@ -112,7 +126,7 @@ def test_bookkeeping_is_cheap():
     began = time.process_time()
     for first in range(0, 20_000, 100):
         ids = list(range(first, first + 100))
-        ledger.enter(("claimed", [(id, 1, False) for id in ids]))
+        ledger.enter(("claimed", {None: [(id, 1, False, None) for id in ids]}))
         ledger.enter(("started", ids))
         ledger.enter(("ended", ids))
     assert time.process_time() - began < 0.25  # for a second's worth of jobs; measured 0.02

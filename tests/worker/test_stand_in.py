@@ -36,7 +36,7 @@ def vitals():
 )
 def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
     ledger = Ledger()
-    ledger.enter(("claimed", [(1, 1, False)]))
+    ledger.enter(("claimed", {None: [(1, 1, False, None)]}))
     child = SimpleNamespace(
         id=None,
         beaten=beaten,

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable
+from itertools import groupby
+from operator import attrgetter
 from typing import Any, Final
 
 from django_pgbus.queues.heartbeat import Held
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.runnable import known
-from django_pgbus.worker.ipc.reports import Reports
+from django_pgbus.worker.ipc.reports import ClaimReport, Reports
 from django_pgbus.worker.loops.base import Loop
 
 COLLECT_SECONDS: Final = 0.02
@@ -29,14 +31,14 @@ class Reporter(Loop):
 
     def claimed(self, deliveries: Iterable[Delivery]) -> None:
         """Report claimed jobs. Call this before any of them starts."""
-        claims: list[tuple[Any, ...]] = []
-        claimed_at = None
-        for d in deliveries:
-            if d.claimed_at == claimed_at and d.constraints is None:  # Short, so that the pipe holds more of them.
-                claims.append((d.id, d.delivery, d.level.suspect))
-            else:
-                claimed_at = d.claimed_at
-                claims.append((d.id, d.delivery, d.level.suspect, claimed_at, _constraint(d)))
+        claims: ClaimReport = {}
+        for claimed_at, together in groupby(deliveries, attrgetter("claimed_at")):
+            claims.setdefault(claimed_at, []).extend(
+                [
+                    (d.id, d.delivery, d.level.suspect, None if d.constraints is None else _constraint(d))
+                    for d in together
+                ]
+            )
         self._send("claimed", claims)
 
     def started(self, delivery: Delivery) -> None:
@@ -58,7 +60,7 @@ class Reporter(Loop):
     def timed_out(self, delivery: object) -> None:
         """Report the job or stream handler whose hard timeout is ending this process."""
         if not isinstance(delivery, Delivery):
-            self._send("timed_out", (0,))
+            self._send("handler_timed_out", True)
             return
         runnable = known(delivery)
         ran_for = time.monotonic() - delivery.started_at
@@ -94,7 +96,5 @@ class Reporter(Loop):
             self._reports.send((kind, content))
 
 
-def _constraint(delivery: Delivery) -> str | None:
-    if delivery.constraints is None:
-        return None
+def _constraint(delivery: Delivery) -> str:
     return "slot" if delivery.event is None else "event"

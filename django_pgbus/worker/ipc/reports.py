@@ -3,11 +3,12 @@ The pipe through which a worker process reports to its supervisor.
 
 The reports list the jobs that the process holds, so that the supervisor can requeue them if it dies:
 
-    ("claimed", [claim, ...])         sent before any of the jobs starts; see `Ledger` for the format
+    ("claimed", ClaimReport)          sent before any of the jobs starts
     ("ranges", {group: [lease, ...]}) a consumer group's stream leases, sent whenever it gets a new one
     ("started", [id, ...])            sent within 50 ms of the start; for a suspect, before the start
     ("ended", [id, ...])              sent after the jobs were settled or requeued
-    ("timed_out", fields)             the `TimedOut` run whose hard timeout ends the process (exit code 65)
+    ("timed_out", fields)             the `TimedOut` job whose hard timeout ends the process (exit code 65)
+    ("handler_timed_out", True)       the hard timeout of a stream handler ends the process (exit code 65)
     ("state", {...})                  sent with each heartbeat; see `STATE`
     ("declared", True)                the event subscriptions are written
     ("leaving", code)                 the process is about to exit deliberately
@@ -40,6 +41,11 @@ STATE: Final = {
     "database": "False while the database is unreachable",
     "listening": "whether notifications arrive",
 }
+
+# One claimed job: (id, delivery, suspect, constraint). `Holding` explains the fields. A plain tuple pickles fastest.
+ClaimedJob = tuple[int, int, bool, str | None]
+# Jobs by their `claimed_at`. The jobs of one claim share that value, so it is sent only once.
+ClaimReport = dict[int | None, list[ClaimedJob]]
 
 HEADER: Final = struct.Struct("!I")
 PIPE_BYTES: Final = 1 << 20

@@ -6,10 +6,12 @@ It is updated for every job, so it stores plain tuples and ids. `Holding` object
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-SHORT_CLAIM: Final = 3  # fields: id, delivery, suspect
+from django_pgbus.worker.ipc.reports import ClaimedJob, ClaimReport
+
+STREAM_HANDLER_ID: Final = 0  # used in place of a job id, which is never 0
 
 
 class Holding(NamedTuple):
@@ -27,7 +29,7 @@ class Holding(NamedTuple):
 class TimedOut(NamedTuple):
     """The run whose hard timeout ended the worker process."""
 
-    id: int  # 0 for a stream handler
+    id: int  # the job's id, or STREAM_HANDLER_ID
     max_attempts: int | None = None
     ran_for: float = 0.0
     claimed_at: int | None = None
@@ -50,7 +52,7 @@ class Ledger:
         self.declared = False  # the process has written its event subscriptions
         self.ran: frozenset[int] | None = None  # the running job ids, as last read from the scoreboard
         self.ranges: dict[str, list[Any]] = {}  # the latest stream leases of each group; some may have ended
-        self._claims: dict[int, tuple[Any, ...]] = {}
+        self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # job id: (claimed_at, job)
         self._started: set[int] = set()
         self._handlers: dict[str, Callable[[Any], None]] = {
             "claimed": self._on_claimed,
@@ -58,6 +60,7 @@ class Ledger:
             "ended": self._on_ended,
             "ranges": self.ranges.update,
             "timed_out": self._on_timed_out,
+            "handler_timed_out": self._on_handler_timed_out,
             "state": self._on_state,
             "leaving": self._on_leaving,
             "declared": self._on_declared,
@@ -88,24 +91,23 @@ class Ledger:
         ran = self.ran
         return [
             Holding(
-                id,
-                delivery,
-                id in self._started or (ran is not None and id in ran),
-                suspect,
-                None if ran is None else id in ran,
-                *more,
+                id=id,
+                delivery=delivery,
+                started=id in self._started or (ran is not None and id in ran),
+                suspect=suspect,
+                running=None if ran is None else id in ran,
+                claimed_at=claimed_at,
+                constraint=constraint,
             )
-            for id, delivery, suspect, *more in self._claims.values()
+            for claimed_at, (id, delivery, suspect, constraint) in self._claims.values()
         ]
 
-    def _on_claimed(self, claims: Iterable[tuple[Any, ...]]) -> None:
-        shared: tuple[Any, ...] = ()  # A short claim has the `claimed_at` of the one before it.
-        for claim in claims:
-            if len(claim) > SHORT_CLAIM:
-                self._claims[claim[0]], shared = claim, (claim[SHORT_CLAIM],)
-            else:
-                self._claims[claim[0]] = claim + shared
-            self._started.discard(claim[0])
+    def _on_claimed(self, report: ClaimReport) -> None:
+        for claimed_at, jobs in report.items():
+            for job in jobs:
+                id = job[0]
+                self._claims[id] = (claimed_at, job)
+                self._started.discard(id)
 
     def _on_started(self, ids: list[int]) -> None:
         # Starts are reported with a delay, so one can arrive after the job's end.
@@ -117,8 +119,11 @@ class Ledger:
         for id in ids:
             self._claims.pop(id, None)
 
-    def _on_timed_out(self, job: int | tuple[Any, ...]) -> None:
-        self.timed_out = TimedOut(*job) if isinstance(job, tuple) else TimedOut(job)
+    def _on_timed_out(self, fields: tuple[Any, ...]) -> None:
+        self.timed_out = TimedOut(*fields)
+
+    def _on_handler_timed_out(self, _: object) -> None:
+        self.timed_out = TimedOut(STREAM_HANDLER_ID)
 
     def _on_state(self, state: dict[str, Any]) -> None:
         self.state = state
