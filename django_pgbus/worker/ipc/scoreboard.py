@@ -24,14 +24,14 @@ class Board:
         self._cells = cells
 
     @classmethod
-    def shared(cls, context: Any, capsules: Sequence[int]) -> Board:
+    def shared(cls, context: Any, thread_counts: Sequence[int]) -> Board:
         """Return a scoreboard for queue groups with these thread counts, shared with a process that `context` starts."""
-        return cls(context.RawArray(ctypes.c_int64, 1 + sum(map(places_for, capsules))))
+        return cls(context.RawArray(ctypes.c_int64, 1 + sum(map(places_for, thread_counts))))
 
     @classmethod
-    def private(cls, capsules: Sequence[int]) -> Board:
+    def private(cls, thread_counts: Sequence[int]) -> Board:
         """Return a scoreboard in ordinary memory, for a process without a supervisor."""
-        return cls([0] * (1 + sum(map(places_for, capsules))))
+        return cls([0] * (1 + sum(map(places_for, thread_counts))))
 
     def open(self) -> None:
         """Mark the scoreboard as reliable: from now on every running job is recorded."""

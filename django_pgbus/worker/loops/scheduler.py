@@ -91,7 +91,7 @@ class Scheduler(ConnectedLoop):
         if due_at is not None and due_at <= now:
             if self._fire():
                 return 0.0
-            # Another transaction has locked the due rows. Check again in case it rolls back, less often as it goes on.
+            # Another transaction has locked the due rows. Check again in case it rolls back, less often the longer it lasts.
             wait = min(wait, max(MIN_WAIT_WHEN_LOCKED_SECONDS, (now - due_at).total_seconds()))
             now, due_at = self._firer.next_due(after=now)
         if due_at is not None:
