@@ -1,13 +1,14 @@
 """
-Many tasks, one end.
+Batches: groups of jobs (the members) with callbacks that are enqueued when all members have ended.
 
-A member carries the id of its batch wherever it goes. What was added, succeeded and failed is counted by rows that are
-inserted in the transaction that enqueues or settles, never by an UPDATE of the batch: neither a caller nor a completer
-waits for it. The end is decided like a promotion: after its commit, whoever settled a member sums without a lock; if
-nothing is outstanding it locks the batch, passing over one that somebody has locked, folds the rows into it in a second
-statement, and enqueues the callbacks in the transaction that writes that it is finished. Whoever held the lock looks
-again after its own commit, so the last one always finds it. A sweep does the rest.
+Each member stores the id of its batch. The transaction that enqueues or ends a member inserts a row into
+`pgbus_batch_counts` instead of updating the batch row, so neither callers nor workers wait for a lock on the batch.
 
-Nobody ever sees a batch that is not filled: it is committed together with its members. Opening one again takes a share
-lock on its row until the caller's commit: it cannot be finished meanwhile.
+After it commits the end of a member, a process sums the counts without locking. If no member is outstanding, the process
+locks the batch and folds the count rows into the batch row in a second statement. It then marks the batch as finished and
+enqueues the callbacks in the same transaction. A batch that is already locked is skipped, because the lock holder checks
+the batch again after its own commit. A periodic sweep finishes any batch that was missed.
+
+A batch is committed together with its members, so other transactions never see it partly filled. Adding members later
+takes a share lock on the batch row until the caller commits, so the batch cannot finish in the meantime.
 """

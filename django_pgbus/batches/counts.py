@@ -1,4 +1,4 @@
-"""The verbs of the batches: thin names over `sql.py`, for the transitions in `tasks/`."""
+"""Count the members of batches and mark batches as finished. `tasks/` calls these thin wrappers around `sql.py`."""
 
 from __future__ import annotations
 
@@ -10,14 +10,15 @@ from typing import Any, Final
 
 from django_pgbus.batches import sql
 
-MANY_ROWS: Final = 100  # of counts: summing them with every look would cost more than folding them
-FOLD_ROWS: Final = 10_000  # in one statement
+# From this many count rows on, merging them into the batch row is cheaper than summing them at every check.
+MANY_ROWS: Final = 100
+FOLD_ROWS: Final = 10_000  # count rows that one statement merges into the batch row
 NONE: Final[Mapping[int, int]] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """How far a batch is: `total = outstanding + succeeded + failed`."""
+    """The member counts of a batch, where `total = outstanding + succeeded + failed`."""
 
     id: int
     total: int
@@ -33,21 +34,23 @@ class Standing:
 
 
 def added(batches: Iterable[int | None]) -> None:
-    """Count one member more for each of these batches, in the transaction that enqueues it. Locks: none."""
+    """Count new members, given one batch id per job. Call this in the transaction that enqueues the jobs. Locks: none."""
     _count(added=_members(batches))
 
 
 def settled(*, succeeded: Iterable[int | None] = (), failed: Iterable[int | None] = ()) -> set[int]:
     """
-    Count members that have ended, the batch of each (None: of none), and return these batches.
+    Count members that have ended, and return the ids of their batches.
 
-    In the transaction that settles them. Locks: none.
+    Pass one batch id per job, or None for a job outside a batch. Call this in the transaction that ends the jobs.
+
+    Locks: none.
     """
     return _count(succeeded=_members(succeeded), failed=_members(failed))
 
 
 def lost(missing: dict[int, int]) -> None:
-    """Count members that are nowhere as failed: {batch: how many}. Locks: none."""
+    """Count members whose job no longer exists as failed. `missing` is {batch id: number of jobs}. Locks: none."""
     _count(failed=missing)
 
 
@@ -70,13 +73,13 @@ def _count(
 
 
 def standing(ids: Iterable[int]) -> list[Standing]:
-    """Return how far these batches are, by one snapshot and without a lock."""
+    """Return the member counts of these batches, read from one snapshot and without locking."""
     return [Standing(**row._asdict()) for row in sql.STANDING.rows(ids=sorted(ids))]
 
 
 def fold(id: int) -> Standing:
     """
-    Fold all that was counted into a batch that the caller has locked, and return how far it is.
+    Merge a batch's count rows into the batch row, and return the totals. The caller must have locked the batch.
 
     Locks: batches, batch_counts.
     """
@@ -87,20 +90,20 @@ def fold(id: int) -> Standing:
 
 
 def lock_unfinished(ids: Sequence[int]) -> list[int]:
-    """Lock those of these batches that are not finished, and return them. Locks: batches (skipping)."""
+    """Lock the given batches that are unfinished, and return their ids. Locks: batches (SKIP LOCKED)."""
     return [id for (id,) in sql.LOCK_UNFINISHED.tuples(ids=sorted(ids))]
 
 
 def finish(id: int) -> Any:
-    """Write that a batch is finished and return its row, or None if it was. Locks: batches."""
+    """Mark a batch as finished and return its row, or return None if it was already finished. Locks: batches."""
     return sql.FINISH.row(id=id)
 
 
 def unfinished(after: int, limit: int) -> list[int]:
-    """Return the next batches after `after` that are not finished."""
+    """Return the ids of up to `limit` unfinished batches, starting after the id `after`."""
     return [id for (id,) in sql.UNFINISHED.tuples(after=after, limit=limit)]
 
 
 def deserted(ids: Sequence[int]) -> dict[int, int]:
-    """Return {batch: how many are missing} of those whose members are nowhere."""
+    """Return {batch id: number of missing jobs} for the given batches whose outstanding members have all been deleted."""
     return dict(sql.DESERTED.tuples(ids=sorted(ids))) if ids else {}

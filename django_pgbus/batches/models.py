@@ -1,4 +1,4 @@
-"""The tables of the batches; their promise stands in `batches/__init__.py`."""
+"""The models for batches. The docstring of `django_pgbus.batches` explains how members are counted."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from django_pgbus.queues.models import ClockTimestamp, JsonDocument, NextId
 
 
 class Batch(models.Model):
-    """Tasks that have one end, and what is enqueued then."""
+    """A group of jobs, and the callbacks to enqueue when all of the jobs have ended."""
 
-    # Of the sequence of the tasks: a uniqueness key names its holder by one number.
+    # Batch ids come from the same sequence as job ids, so that one column of a uniqueness key can identify either.
     id = models.BigIntegerField(_("ID"), primary_key=True, db_default=NextId())
     description = models.TextField(_("description"), db_default="")
     properties = JsonDocument(_("properties"))
     callbacks = JsonDocument(_("callbacks"))
     key = models.TextField(_("key"), db_default="")
-    # What has been folded in so far; the rest stands in `BatchCount`.
+    # The counts merged into this row so far. Add the batch's `BatchCount` rows to get the current counts.
     total = models.BigIntegerField(_("members"), db_default=0)
     succeeded = models.BigIntegerField(_("succeeded"), db_default=0)
     failed = models.BigIntegerField(_("failed"), db_default=0)
@@ -40,7 +40,7 @@ class Batch(models.Model):
 
 
 class BatchCount(models.Model):
-    """Members of a batch that one statement added or settled."""
+    """The number of batch members that one statement added or ended. These rows are later merged into the batch row."""
 
     id = models.BigAutoField(primary_key=True)
     batch_id = models.BigIntegerField()

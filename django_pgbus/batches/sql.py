@@ -1,9 +1,9 @@
 """
-The statements of the batches, with the rows each locks.
+The SQL statements of batches. Each statement declares the tables whose rows it locks.
 
-Who waits for whom: counting waits for nobody, since it inserts. Who finishes, folds or repairs passes over a batch that is
-locked. Who opens one again shares its lock with others who do, and waits at most for whoever folds or finishes it, which are
-short transactions of our own.
+Counting members only inserts rows, so it never waits for a lock. Finishing a batch, merging its counts and repairing it
+all skip a locked batch. Transactions that add members to an existing batch share a lock on it. They wait only for the
+short internal transactions that merge counts or finish the batch.
 """
 
 from django_pgbus.postgres import Statement
@@ -16,7 +16,8 @@ OPEN = Statement(
     """
 )
 
-# Held until the caller's transaction ends: nobody finishes it before. None comes back for one that is finished.
+# Share-lock a batch until the caller's transaction ends, so that it cannot finish while members are being added. Returns
+# no row if the batch is already finished.
 OPEN_AGAIN = Statement(
     sql="""
     SELECT batch.id
@@ -46,7 +47,8 @@ COUNT = Statement(
     """
 )
 
-# Takes back the member that kept a batch open for its on_commit hooks (tasks/batching/hooks.py), unless it is already due.
+# Delete the placeholder member that kept a batch open for its on_commit hooks (see tasks/batching/hooks.py). Does nothing
+# if the placeholder has already become due and moved to its queue.
 DELETE_PLACEHOLDER = Statement(
     sql="""
     WITH deleted AS (
@@ -62,7 +64,8 @@ DELETE_PLACEHOLDER = Statement(
     locks=("delayed",),
 )
 
-# One snapshot: what a transaction has added or settled is counted in it, or not at all.
+# Read the current member counts. The statement uses a single snapshot, so it sees all or none of the counts that another
+# transaction wrote.
 STANDING = Statement(
     sql="""
     SELECT batch.id,
@@ -78,17 +81,17 @@ STANDING = Statement(
                coalesce(sum(one.failed), 0)::bigint AS failed,
                count(*) AS rows
         FROM pgbus_batch_counts AS one
-        WHERE one.batch_id BETWEEN batch.id AND batch.id -- an equality may be taken for a reason to scan them all
+        WHERE one.batch_id BETWEEN batch.id AND batch.id -- with `=`, the planner might scan the whole table
     ) AS counted
     WHERE batch.id = ANY (%(ids)s::bigint[])
     ORDER BY batch.id
     """
 )
 
-# The first statement of its transaction.
+# This must be the first statement of its transaction.
 READ_COMMITTED = Statement(sql="SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
 
-# --- under the lock -----------------------------------------------------------------------------------
+# --- merging counts and finishing ---------------------------------------------------------------------
 
 LOCK_UNFINISHED = Statement(
     sql="""
@@ -102,8 +105,9 @@ LOCK_UNFINISHED = Statement(
     locks=("batches",),
 )
 
-# A statement of its own after the lock: it sees what was counted while the lock was waited for. Only who has the lock
-# deletes rows here, so nobody is waited for. Counts are never updated, so each stays at its ctid.
+# Merge count rows into the batch row. Run this as a separate statement after locking the batch, so that its snapshot
+# includes all counts committed before the lock. Only the lock holder deletes these rows, so the DELETE never waits. Count
+# rows are never updated, so their ctid is stable.
 FOLD = Statement(
     sql="""
     WITH folded AS (
@@ -111,7 +115,7 @@ FOLD = Statement(
         WHERE counted.ctid = ANY (ARRAY(
             SELECT one.ctid
             FROM pgbus_batch_counts AS one
-            -- With an equality the order by id alone would do, and a planner may walk the primary key for it.
+            -- With `=`, ordering by id would suffice, and the planner might scan the primary key.
             WHERE one.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
             ORDER BY one.batch_id, one.id
             LIMIT %(limit)s::int
@@ -162,9 +166,9 @@ UNFINISHED = Statement(
     """
 )
 
-# Batches of which the counts say that members are outstanding, and none is anywhere: somebody has deleted them by hand.
-# One snapshot sees a member either in one of these places or counted. With BETWEEN it is one probe of an index for each
-# batch; an equality the planner may take for a reason to scan a whole table.
+# Find batches whose counts show outstanding members although no member job exists, which means that the jobs were deleted
+# manually. The statement uses a single snapshot, so it sees each member either as a job or as counted. BETWEEN forces one
+# index lookup per batch. With `=`, the planner might scan a whole table.
 DESERTED = Statement(
     sql="""
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled AS missing
@@ -215,7 +219,7 @@ PURGE = Statement(
     locks=("batches",),
 )
 
-# Counts of a batch that somebody has deleted by hand while it had members.
+# Delete the count rows of batches that were deleted manually while they still had members.
 PURGE_COUNTS = Statement(
     sql="""
     DELETE FROM pgbus_batch_counts

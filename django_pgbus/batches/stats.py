@@ -1,8 +1,8 @@
 """
-Read-only numbers of the batches, for people: admin, metrics and MCP all read these.
+Read-only statistics about batches, for the admin, the metrics and the MCP tools.
 
-Members are counted to `LIMIT` in each place, and say so beyond; each function asks a fixed number of times, whatever
-there is.
+Counting stops at `LIMIT` members per table, and the returned `Count` shows whether there are more. Each function runs a
+fixed number of queries, regardless of the amount of data.
 """
 
 from __future__ import annotations
@@ -16,14 +16,18 @@ from uuid import UUID
 from django_pgbus.batches import stats_sql
 from django_pgbus.queues.stats import LIMIT, Count
 
-COUNTS: Final = 1_000  # rows of counts looked at for each batch; workers fold them from a hundred on
+COUNTS: Final = 1_000  # count rows read per batch; workers merge them once there are 100
 MOST_MEMBERS: Final = 50
 MOST_BATCHES: Final = 50
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BatchStats:
-    """How far one batch is: `total = outstanding + succeeded + failed`, each of them at least so many if it says so."""
+    """
+    The progress of a batch.
+
+    `total = outstanding + succeeded + failed`. A count whose `more` attribute is True is a lower bound.
+    """
 
     id: int
     total: Count
@@ -32,7 +36,7 @@ class BatchStats:
 
     @property
     def done(self) -> Count:
-        """Return how many members have ended, one way or the other."""
+        """Return how many members have succeeded or failed."""
         return self.succeeded + self.failed
 
     @property
@@ -42,13 +46,13 @@ class BatchStats:
 
     @property
     def percent(self) -> int:
-        """Return how much is done, rounded down; an empty batch is done."""
+        """Return the percentage of members that have ended, rounded down. An empty batch gives 100."""
         return min(100, 100 * self.done.number // self.total.number) if self.total.number else 100
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Places:
-    """Where the members of one batch are; `dead` are those that failed and are still among the dead letters."""
+    """The number of a batch's members in each state. `dead` counts the failed members that are still dead letters."""
 
     ready: Count
     running: Count
@@ -60,9 +64,9 @@ class Places:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Member:
     """
-    One member that has not ended, with what it takes to say how it stands.
+    A batch member that has not ended, with the fields needed to show its status.
 
-    `place` is `line`, `delayed` or `parked`; what belongs to another place is empty.
+    `place` is "line" (ready or running), "delayed" or "parked". Fields that do not apply to that state are empty.
     """
 
     place: str
@@ -81,7 +85,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadMember:
-    """One member that failed and is still a dead letter."""
+    """A batch member that failed and is still a dead letter."""
 
     id: int
     task: str
@@ -93,21 +97,21 @@ class DeadMember:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unfinished:
-    """The batches that are not finished; `oldest` in seconds."""
+    """The number of unfinished batches, and the age of the oldest one in seconds."""
 
     number: Count
     oldest: float | None
 
 
 def unfinished() -> Unfinished:
-    """Return how many batches are not finished, and since when the first of them is open."""
+    """Return the number of unfinished batches and the age of the oldest one."""
     row = stats_sql.UNFINISHED.row(limit=LIMIT)
     return Unfinished(number=_count(row.number), oldest=row.oldest)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Opened:
-    """One batch that is kept; of `description` only the start."""
+    """A summary of one batch. `description` is truncated to 1,000 characters."""
 
     id: int
     description: str
@@ -117,19 +121,19 @@ class Opened:
 
 
 def newest(before: int = 2**63 - 1, most: int = MOST_BATCHES) -> list[Opened]:
-    """Return the newest batches below the id `before`."""
+    """Return the newest batches whose id is less than `before`."""
     return [Opened(**row._asdict()) for row in stats_sql.NEWEST.rows(before=before, most=most)]
 
 
 def standing(ids: Iterable[int]) -> dict[int, BatchStats]:
-    """Return how far these batches are, by their ids, as one snapshot saw them."""
+    """Return the progress of these batches by batch id, read from one snapshot."""
     return {row.id: _standing(row) for row in stats_sql.STANDING.rows(ids=sorted(ids), each=COUNTS)}
 
 
 def places(id: int) -> Places:
-    """Return where the members of a batch are."""
+    """Return the number of a batch's members in each state."""
     row = stats_sql.PLACES.row(id=id, limit=LIMIT)
-    more = row.in_line > LIMIT  # and whoever runs may stand among those that were not looked at
+    more = row.in_line > LIMIT  # then both counts are lower bounds, since the unread rows may include running jobs
     return Places(
         ready=Count(min(row.ready, LIMIT), more),
         running=Count(min(row.running, LIMIT), more),
@@ -140,12 +144,12 @@ def places(id: int) -> Places:
 
 
 def outstanding(id: int, most: int = MOST_MEMBERS) -> list[Member]:
-    """Return the first members of a batch that have not ended, by id."""
+    """Return up to `most` members of a batch that have not ended, ordered by id."""
     return [Member(**row._asdict()) for row in stats_sql.OUTSTANDING.rows(id=id, most=most)]
 
 
 def dead(id: int, most: int = MOST_MEMBERS) -> list[DeadMember]:
-    """Return the first members of a batch that are dead letters, by id."""
+    """Return up to `most` members of a batch that are dead letters, ordered by id."""
     return [DeadMember(**row._asdict()) for row in stats_sql.DEAD.rows(id=id, most=most)]
 
 
@@ -160,5 +164,5 @@ def _standing(row: Any) -> BatchStats:
 
 
 def _count(number: int) -> Count:
-    """Return a count of rows of which one more than `LIMIT` were looked for."""
+    """Turn a row count that stopped at `LIMIT` + 1 into a `Count` that shows whether there are more rows."""
     return Count(min(number, LIMIT), number > LIMIT)

@@ -1,15 +1,15 @@
 """
-The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows.
+The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Members are found by the index (batch_id, id) of each table they can be in, however many jobs of others stand there. With
-an equality any index that knows ids could give their order, and a planner who believes that the batch is most of a table
-walks through all of it to find that the batch has left; with BETWEEN only ours can.
+Members are found through the (batch_id, id) index of each job table, so other jobs do not slow the search. The statements
+use `batch_id BETWEEN x AND x` because only that index can then provide the sort order. With `batch_id = x`, any index on
+id could provide it, and a planner with outdated statistics might scan the whole table for a batch whose members are gone.
 """
 
 from django_pgbus.postgres import Statement
 
-# As `sql.STANDING`, which looks at all that was counted: a million members that were enqueued one by one are a million
-# rows until a worker folds them. The numbers only rise, so those of the first rows are a lower bound.
+# Like `sql.STANDING`, but reads a limited number of count rows per batch. Enqueuing a million members one by one creates
+# a million count rows until a worker merges them. The counts only grow, so the first rows give a lower bound.
 STANDING = Statement(
     sql="""
     SELECT batch.id,
@@ -36,8 +36,8 @@ STANDING = Statement(
     """
 )
 
-# One snapshot sees a member in exactly one place, or in none. What runs has been in the line for longest, so it stands
-# among the first.
+# Count a batch's members in each state. The statement uses a single snapshot, so no member is counted twice. Running
+# members are usually the oldest, so they are among the first rows read.
 PLACES = Statement(
     sql="""
     SELECT line.number - line.running AS ready,

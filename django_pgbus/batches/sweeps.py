@@ -1,4 +1,4 @@
-"""Retention of the batches, each bounded; what moves tasks stands in `tasks/batching/finish.py`."""
+"""Delete old batches, a limited number per call. The sweep that finishes batches is in `tasks/batching/finish.py`."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ BATCH: Final = 1000
 
 def purge_batches() -> int:
     """
-    Delete some of what finished before `ARCHIVE_RETENTION` and return how many; never one that is not finished.
+    Delete batches that finished more than `ARCHIVE_RETENTION` ago, and return the number deleted.
 
-    Locks: batches (skipping).
+    Locks: batches (SKIP LOCKED).
     """
     return sql.PURGE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=BATCH)
 
 
 def purge_counts() -> int:
-    """Delete counts of batches that are nowhere and return how many. Locks: batch_counts (skipping)."""
+    """Delete count rows whose batch no longer exists, and return the number deleted. Locks: batch_counts (SKIP LOCKED)."""
     return sql.PURGE_COUNTS.count(limit=BATCH)

@@ -1,16 +1,22 @@
 """
-At most N at once per key, the rest parked.
+Concurrency limits: at most N jobs with the same key run at once, and the others are parked until a slot is free.
 
-A slot is a row: bound to a message from the moment it is let in until it is settled, through retries and backoff, with a
-lease while the message runs. How many are held is how many rows there are; no counter can drift. A task that finds no
-slot is parked whole in `pgbus_blocked_executions` and promoted, best priority and oldest first, when a slot is free.
-Who enqueues waits for nobody: the row is parked in the caller's transaction and looked at after its commit, and
-whoever held a semaphore's lock looks again after its own. The limit is tested at promotion under the semaphore's lock,
-and again at pick-up: a delivery whose slot is gone is parked once more. So at no moment are more than N runs of a key
-fenced in. Parked rows never age out; the ways out are promotion and a person's Discard.
+Each held slot is a database row, so there is no counter that could drift. A job holds its slot from the time it is
+admitted to its queue until it ends, including retries and backoff. While the job runs, the slot also has a lease.
 
-`release(key)` and `discard_parked(key)` are what a person may press. They move messages and free keys too, so they
-stand with the other transitions in `tasks/lifecycle.py`; this is their front door.
+A job without a slot is parked: the complete job is stored in `pgbus_blocked_executions`. When a slot is free, the parked
+job with the highest priority (the oldest, among equals) is promoted, which moves it to its queue. Parked jobs never
+expire. They stay until they are promoted or an operator discards them.
+
+With `on_conflict="block"`, enqueuing never waits for a lock. The job is parked in the caller's transaction, and the
+caller checks for a free slot after the commit. Every transaction that locked a semaphore also checks again after its own
+commit, so no free slot is missed.
+
+The limit is checked twice: during promotion, under the semaphore's lock, and again just before the job runs. A job that
+has lost its slot is parked again. As a result, at most N runs of a key hold a valid lease at any time.
+
+`release(key)` and `discard_parked(key)` are the public functions for operators. They also move jobs and free uniqueness
+keys, so they are implemented in `tasks.lifecycle` and re-exported here.
 """
 
 from __future__ import annotations
@@ -18,10 +24,10 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any
 
-_DOORS = {"release": "release", "discard_parked": "discard_parked"}
+_LAZY_EXPORTS = {"release": "release", "discard_parked": "discard_parked"}
 
 
 def __getattr__(name: str) -> Any:
-    if name not in _DOORS:
+    if name not in _LAZY_EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module("django_pgbus.tasks.lifecycle"), _DOORS[name])
+    return getattr(import_module("django_pgbus.tasks.lifecycle"), _LAZY_EXPORTS[name])

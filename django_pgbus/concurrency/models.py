@@ -1,4 +1,4 @@
-"""The tables of the limits; their promise stands in `concurrency/__init__.py`."""
+"""The models for concurrency limits. The docstring of `django_pgbus.concurrency` explains how they work together."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from django_pgbus.queues.models import ClockTimestamp, Work, members_index
 
 
 class Semaphore(models.Model):
-    """A key that is limited. The row decides between running and parking: whoever locks it may hand out slots."""
+    """A concurrency key and its limit. A transaction must lock this row before it assigns slots of the key."""
 
     key = models.TextField(_("key"), primary_key=True)
-    name = models.TextField(_("key as it was chosen"), db_default="")  # of a key that is stored as its hash
-    # As last declared; the code that promotes has the last word.
+    name = models.TextField(_("key as it was chosen"), db_default="")  # the original key, if `key` is a hash
+    # The most recently declared limit. Promotion uses the limit in the running code and updates this value.
     capacity = models.IntegerField(_("limit"))
 
     class Meta:
         db_table = "pgbus_semaphores"
         verbose_name = _("concurrency key")
-        verbose_name_plural = _("locks")  # the page that shows them, and uniqueness keys beside them
+        verbose_name_plural = _("locks")  # title of the admin page, which also lists uniqueness keys
         default_permissions = ("view",)
         permissions = [
             ("release_slot", _("Can release slots")),
@@ -32,7 +32,7 @@ class Semaphore(models.Model):
 
 
 class Slot(models.Model):
-    """A place under a limit and the message that holds it; leased while the message runs."""
+    """One slot of a concurrency limit and the job that holds it. The slot has a lease while the job runs."""
 
     message_id = models.BigIntegerField(_("job"), primary_key=True)
     key = models.TextField(_("key"))
@@ -47,7 +47,7 @@ class Slot(models.Model):
         verbose_name_plural = _("slots")
         default_permissions = ("view",)
         constraints = [
-            # The second line of defence: even a wrong count cannot let two take the same place.
+            # A safeguard: even if the slots were miscounted, two jobs could not take the same slot number.
             models.UniqueConstraint(fields=["key", "ordinal"], name="pgbus_slots_once"),
             models.CheckConstraint(condition=Q(ordinal__gte=1), name="pgbus_slots_from_one"),
         ]
@@ -60,7 +60,7 @@ class Slot(models.Model):
 
 
 class BlockedExecution(Work):
-    """A task that is parked, whole, with the one thing it waits for."""
+    """A parked job: a job that waits outside its queue for a concurrency slot or a uniqueness key."""
 
     class WaitsFor(models.TextChoices):
         SEMAPHORE = "semaphore", _("a slot")
@@ -68,9 +68,9 @@ class BlockedExecution(Work):
 
     waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
     key = models.TextField(_("key"))
-    # The semaphore it needs a slot of to run, if any, while it waits for a uniqueness key.
+    # While the job waits for a uniqueness key: the concurrency key whose slot it will need next, if any.
     semaphore = models.TextField(_("limited by"), null=True)  # noqa: DJ001
-    due_at = models.DateTimeField(_("due at"), null=True)  # until then it is no candidate
+    due_at = models.DateTimeField(_("due at"), null=True)  # the job is not promoted before this time
     suspect = models.BooleanField(_("suspect"), db_default=False)
     parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())
 
@@ -80,8 +80,8 @@ class BlockedExecution(Work):
         verbose_name_plural = _("parked jobs")
         default_permissions = ("view",)
         indexes = [
-            # The candidates of a key stand in the order in which they are promoted: due ones have no `due_at`.
-            # The condition is always true. It keeps the index from whoever names only an id, and would read all of it.
+            # Lists the parked jobs of each key in promotion order. Jobs that are due have a NULL `due_at`. The condition
+            # is always true. It stops the planner from scanning this whole index for queries that filter only by id.
             models.Index(
                 F("waits_for"),
                 F("key"),

@@ -1,4 +1,4 @@
-"""The verbs of the parked: tasks that wait, whole, for a slot or for a uniqueness key."""
+"""Park, promote and discard jobs that wait for a concurrency slot or a uniqueness key."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ BATCH: Final = 1000
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Park:
     """
-    A delivery to be parked, and what it waits for.
+    A request to park a claimed job until a slot or a uniqueness key is free.
 
-    `due_in` is in seconds, None for one that could run now; `fenced` raises its delivery number; `dropped` says why it
-    is settled as discarded instead.
+    due_in: seconds until the job may run, or None if it may run now.
+    fenced: whether to increment the job's delivery number, so that the current run can no longer record a result.
+    dropped: if not empty, the job is discarded instead of parked, and this string is stored as the reason.
     """
 
     id: int
@@ -32,7 +33,7 @@ class Park:
 
 
 class Gone(NamedTuple):
-    """What became of a delivery that was to be parked, and the batch that it belongs to."""
+    """The result of a request to park a job: whether the job was discarded instead, and the id of its batch."""
 
     discarded: bool
     batch: int | None
@@ -40,7 +41,9 @@ class Gone(NamedTuple):
 
 def park(parks: Iterable[Park]) -> dict[int, Gone]:
     """
-    Park deliveries, no attempt counted, and return what became of those still leased, by their ids.
+    Park claimed jobs without counting an attempt, and return the results by job id.
+
+    Jobs that the given delivery no longer holds are left unchanged and are missing from the result.
 
     Locks: messages.
     """
@@ -63,9 +66,11 @@ def park(parks: Iterable[Park]) -> dict[int, Gone]:
 
 def make_due(queues: Sequence[str], limit: int = BATCH) -> tuple[set[str], set[str]]:
     """
-    Make candidates of parked tasks whose time has come; return the (semaphores, uniqueness keys) they wait for.
+    Mark parked jobs whose scheduled time has passed as due, so that they can be promoted.
 
-    Locks: blocked_executions (skipping).
+    Return the (concurrency keys, uniqueness keys) that these jobs wait for.
+
+    Locks: blocked_executions (SKIP LOCKED).
     """
     if not queues:
         return set(), set()
@@ -75,7 +80,9 @@ def make_due(queues: Sequence[str], limit: int = BATCH) -> tuple[set[str], set[s
 
 def make_due_now(ids: Sequence[int]) -> tuple[set[int], set[str], set[str]]:
     """
-    Make candidates of these parked tasks though their time has not come; return (ids, semaphores, uniqueness keys).
+    Mark these parked jobs as due ahead of their scheduled time.
+
+    Return the ids of the changed jobs, and the concurrency keys and uniqueness keys that they wait for.
 
     Locks: blocked_executions.
     """
@@ -89,40 +96,50 @@ def make_due_now(ids: Sequence[int]) -> tuple[set[int], set[str], set[str]]:
 
 def promote_for_keys(keys: Sequence[str]) -> tuple[list[Any], dict[str, tuple[int, str]], list[tuple[str, int]]]:
     """
-    Let the best that waits for each of these uniqueness keys go, and return the rows now in the line.
+    Promote the next parked job for each of these uniqueness keys. Call this inside a transaction.
 
-    One that is limited gets no slot here: it waits for its semaphore from now on, and the caller promotes there; these
-    are returned as {key: (id, semaphore)}, and then the (key, id) of those that go. Inside a transaction of the caller.
-    Locks: blocked_executions (skipping).
+    A job that also has a concurrency limit stays parked and now waits for a slot instead. The caller must then promote
+    the jobs of that concurrency key.
+
+    Return three values: the new rows in the messages table, {uniqueness key: (job id, concurrency key)} for the jobs that
+    now wait for a slot, and (uniqueness key, job id) for each promoted job.
+
+    Locks: blocked_executions (SKIP LOCKED).
     """
     rows = sql.NEXT_FOR_KEY.rows(keys=sorted(keys))
     limited = {row.key: (row.id, row.semaphore) for row in rows if row.semaphore is not None}
     if limited:
         sql.POINT_TO_SEMAPHORE.count(ids=[id for id, _ in limited.values()])
-    goes = [(row.key, row.id) for row in rows if row.semaphore is None]
-    free = [id for _, id in goes]
+    promoted = [(row.key, row.id) for row in rows if row.semaphore is None]
+    free = [id for _, id in promoted]
     nothing: list[None] = [None] * len(free)
     moved = sql.PROMOTE.rows(ids=free, ordinals=nothing, durations=nothing, constraints=nothing) if free else []
-    return moved, limited, goes
+    return moved, limited, promoted
 
 
 def waited_for_among(keys: Iterable[str]) -> list[str]:
-    """Return those of these uniqueness keys that somebody waits for."""
+    """Return the given uniqueness keys that at least one due parked job is waiting for."""
     wanted = sorted(keys)
     return [key for (key,) in sql.HAS_WAITERS.tuples(keys=wanted)] if wanted else []
 
 
 def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
-    """Return parked tasks of a key, locked, best first, up to an id and a time. Locks: blocked_executions (skipping)."""
+    """
+    Lock the parked jobs of a key and return their ids in promotion order.
+
+    Only jobs with an id up to `up_to` that were parked by `seen_at` are included.
+
+    Locks: blocked_executions (SKIP LOCKED).
+    """
     rows = sql.PARKED_OF_KEY.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
     return [id for (id,) in rows]
 
 
 def discard(ids: Sequence[int]) -> dict[int, int | None]:
-    """Settle parked tasks as discarded and return {id: batch} of those that were there. Locks: blocked_executions."""
+    """Archive parked jobs as discarded, and return {job id: batch id} for the jobs found. Locks: blocked_executions."""
     return dict(sql.DISCARD.tuples(ids=list(ids))) if ids else {}
 
 
 def waited_for(waits_for: str, after: str, limit: int) -> list[str]:
-    """Return the next keys after `after` that parked tasks wait for."""
+    """Return up to `limit` keys that parked jobs are waiting for, in sort order, starting after the key `after`."""
     return [key for (key,) in sql.WAITED_FOR.tuples(waits_for=waits_for, after=after, limit=limit)]

@@ -1,4 +1,4 @@
-"""What a user declares: at most N at once per key."""
+"""`Limit`, the declaration of a task's concurrency limit, and its validation."""
 
 from __future__ import annotations
 
@@ -12,18 +12,20 @@ OnConflict = Literal["block", "discard", "raise"]
 
 ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
 DURATION: Final = timedelta(minutes=15)
-MOST: Final = 10_000  # at once; above it, no limit serves as well
+MOST: Final = 10_000  # largest allowed `to`; a higher limit would behave like no limit
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limit:
     """
-    At most `to` jobs of a key at once.
+    A concurrency limit: at most `to` jobs with the same key run at once.
 
-    `key` is called with the arguments as the worker will see them and returns the key, once, at enqueue; None is one
-    key for the task. `duration` (seconds or a timedelta, never shorter than a lease and a beat) is how long a running
-    holder may be silent before its slot is given away. `on_conflict` says what becomes of a job that finds no slot:
-    `block` parks it, `discard` drops it at enqueue, `raise` raises ConcurrencyLimitExceeded there.
+    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string. It
+        is called once, when the job is enqueued. With None, all jobs of the task share one key.
+    duration: how long a running job may miss its heartbeats before it loses its slot, in seconds or as a timedelta. The
+        effective minimum is `VISIBILITY_TIMEOUT` plus one heartbeat interval.
+    on_conflict: what happens to a new job when no slot is free. "block" parks the job until a slot is free, "discard"
+        drops the job, and "raise" makes `enqueue()` raise ConcurrencyLimitExceeded.
     """
 
     to: int
@@ -38,18 +40,18 @@ class Limit:
 
 
 def problem_of(limit: Limit) -> str | None:
-    """Return what is wrong with a declaration, or None."""
+    """Return an error message if the limit is invalid, or None if it is valid."""
     to: Any = limit.to
     key: Any = limit.key
     duration: Any = limit.duration
     if isinstance(to, bool) or not isinstance(to, int) or not 1 <= to <= MOST:
-        return f"to is a whole number from 1 to {MOST:,}, not {to!r}"
+        return f"to must be an integer from 1 to {MOST:,}, got {to!r}"
     if key is not None and not callable(key):
-        return f"key is a function of the task's arguments that returns a text, not {key!r}"
+        return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
     if isinstance(duration, bool) or not isinstance(duration, (int, float, timedelta)):
-        return f"duration is a number of seconds or a timedelta, not {duration!r}"
+        return f"duration must be a number of seconds or a timedelta, got {duration!r}"
     if not 0 < limit.seconds < 1e9:
-        return f"duration is above 0 seconds, not {limit.duration!r}"
+        return f"duration must be greater than 0 and less than 1,000,000,000 seconds, got {limit.duration!r}"
     if limit.on_conflict not in ON_CONFLICT:
-        return f"on_conflict is one of {', '.join(map(repr, ON_CONFLICT))}, not {limit.on_conflict!r}"
+        return f"on_conflict must be one of {', '.join(map(repr, ON_CONFLICT))}, got {limit.on_conflict!r}"
     return None

@@ -1,4 +1,4 @@
-"""The verbs of the slots: looking, handing out, leasing, freeing; each function is one step of a transition."""
+"""Find, assign, lease and free concurrency slots. `tasks.lifecycle` combines these steps into transactions."""
 
 from __future__ import annotations
 
@@ -18,21 +18,23 @@ from django_pgbus.postgres.lock_timeout import all_or_each
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 
-BATCH: Final = 500  # keys of one promotion
-AT_ONCE: Final = 100  # tasks of one key in one promotion
-ROWS: Final = 500  # that one statement promotes: it finds each in its arrays by searching them
-ANNOUNCED: Final = 100  # new semaphores of one transaction; the server's table of locks is small, and everybody's
+BATCH: Final = 500  # keys that one promotion transaction handles
+AT_ONCE: Final = 100  # jobs that one promotion transaction moves for each key
+ROWS: Final = 500  # kept small, because the statement searches its arrays once for every row
+ANNOUNCED: Final = 100  # per transaction; PostgreSQL's lock table is small and all sessions share it
 UNLIMITED: Final = 2**31 - 1
-IN_VAIN: Final = 3  # promotions in a row that moved nothing: somebody else holds the semaphores and will look again
-ROUNDS: Final = 20  # of one call; the sweep does the rest
+# Stop after this many consecutive rounds that promoted no job. Another transaction then holds the semaphores, and it
+# checks for free slots after its commit.
+IN_VAIN: Final = 3
+ROUNDS: Final = 20  # promotion rounds per call; the periodic sweep promotes any remaining jobs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Terms:
     """
-    What the code of this process declares for a parked task.
+    The concurrency limit that this process's code declares for a parked job's task.
 
-    `to` is None where the limit is no longer declared; `constraints` is then what the task carries from now on.
+    `to` is None if the task no longer declares a limit. In that case `constraints` replaces the job's stored constraints.
     """
 
     name: str
@@ -41,87 +43,90 @@ class Terms:
     constraints: str | None = None
 
 
-TermsOf = Callable[[str, str], Terms]  # (path of the task, the constraints it carries)
+TermsOf = Callable[[str, str], Terms]  # called with the task's path and the job's stored constraints
 
 
 class Seen(NamedTuple):
-    """A slot as it was seen: by whom it is held, and until when it was leased (a text of PostgreSQL)."""
+    """A slot at the time it was read: the id of its job, and the end of its lease as a PostgreSQL timestamp string."""
 
     message: int
     leased_until: str | None
 
 
-# --- letting in ---------------------------------------------------------------------------------------
+# --- assigning slots ----------------------------------------------------------------------------------
 
 
 class Room(NamedTuple):
-    """A key with a candidate and room for it: what its code declares, and whether its semaphore is there yet."""
+    """A key with a parked job and a free slot. `created` is True if the key's semaphore row already exists."""
 
     terms: Terms
     created: bool
 
 
-def look(keys: Sequence[str], terms_of: TermsOf) -> dict[str, Room]:
-    """Return the keys that have both a candidate and room for it, without a lock."""
+def look(keys: Sequence[str], get_limit: TermsOf) -> dict[str, Room]:
+    """Return the keys that have both a parked job that is due and a free slot. Takes no lock."""
     found: dict[str, Room] = {}
     for key, task, constraints, held, created in sql.LOOK.tuples(keys=sorted(keys)):
-        terms = terms_of(task, constraints)
+        terms = get_limit(task, constraints)
         if terms.to is None or held < terms.to:
             found[key] = Room(terms, created)
     return found
 
 
-def promote(roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
+def promote(promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
     """
-    Move the best parked tasks of these keys into the line, each with a slot, and return the rows.
+    Give free slots to the next parked jobs of these keys, move the jobs to their queues, and return the new rows.
 
-    Passes over semaphores that somebody has locked or makes: whoever holds one looks again after its commit. What is
-    free is counted after the lock, in a statement of its own: a count made while waiting would date from before.
-    Locks: semaphores (skipping), blocked_executions (skipping).
+    Semaphores that another transaction has locked or is creating are skipped, because that transaction checks for free
+    slots after its commit. Free slots are counted in a separate statement after the lock is taken. A count in the locking
+    statement would use a snapshot from before the lock.
+
+    Locks: semaphores (SKIP LOCKED), blocked_executions (SKIP LOCKED).
     """
 
     def transition(keys: Sequence[str], wait: str | None) -> list[Any]:
-        if missing := _missing([key for key in keys if not roomy[key].created]):
-            _create({key: roomy[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, patience=wait)})
+        if missing := _missing([key for key in keys if not promotable[key].created]):
+            _create({key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, patience=wait)})
         locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
-        return _let_in(locked, roomy, terms_of) if locked else []
+        return _let_in(locked, promotable, get_limit) if locked else []
 
-    return [row for _, rows in all_or_each(sorted(roomy), transition) for row in rows or ()]
+    return [row for _, rows in all_or_each(sorted(promotable), transition) for row in rows or ()]
 
 
-def promote_while_there_is_room(keys: Iterable[str], terms_of: TermsOf) -> list[Any]:
-    """Look and promote until nothing more is to be had, and return the rows. Locks: see `promote`."""
+def promote_while_there_is_room(keys: Iterable[str], get_limit: TermsOf) -> list[Any]:
+    """Promote parked jobs of these keys while slots are free, and return the new rows. Takes the same locks as `promote`."""
     wanted = sorted(set(keys))
     rows: list[Any] = []
     for start in range(0, len(wanted), BATCH):
-        rows += _promote_all(wanted[start : start + BATCH], terms_of)
+        rows += _promote_all(wanted[start : start + BATCH], get_limit)
     return rows
 
 
-def _promote_all(keys: Sequence[str], terms_of: TermsOf) -> list[Any]:
+def _promote_all(keys: Sequence[str], get_limit: TermsOf) -> list[Any]:
     rows: list[Any] = []
-    in_vain = 0
+    empty_rounds = 0
     for _ in range(ROUNDS):
-        roomy = look(keys, terms_of)
-        if not roomy or in_vain == IN_VAIN:
+        promotable = look(keys, get_limit)
+        if not promotable or empty_rounds == IN_VAIN:
             break
         try:
-            moved = promote(roomy, terms_of)
+            moved = promote(promotable, get_limit)
         except Exception as error:
             if is_connection_loss(error) or connections[database()].in_atomic_block:
                 raise
-            # One of them cannot be promoted, whatever it is: the others can.
-            moved = _one_by_one(roomy, terms_of)
-        in_vain = 0 if moved else in_vain + 1
+            # Promotion failed for at least one key. Retry each key separately, so that the other keys still make
+            # progress.
+            moved = _one_by_one(promotable, get_limit)
+        empty_rounds = 0 if moved else empty_rounds + 1
         rows += moved
     return rows
 
 
-def _one_by_one(roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
+def _one_by_one(promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
     rows: list[Any] = []
-    for key, room in roomy.items():
+    for key, promotable_key in promotable.items():
         try:
-            rows += promote({key: room}, terms_of)
+            rows += promote({key: promotable_key}, get_limit)
         except Exception as error:
             if is_connection_loss(error):
                 raise
@@ -129,8 +134,8 @@ def _one_by_one(roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
     return rows
 
 
-def _let_in(locked: dict[str, int], roomy: Mapping[str, Room], terms_of: TermsOf) -> list[Any]:
-    limits = [roomy[key].terms.to or UNLIMITED for key in locked]
+def _let_in(locked: dict[str, int], promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
+    limits = [promotable[key].terms.to or UNLIMITED for key in locked]
     candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=AT_ONCE)
     candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
     chosen: list[tuple[int, int | None, float | None, str | None]] = []
@@ -140,13 +145,13 @@ def _let_in(locked: dict[str, int], roomy: Mapping[str, Room], terms_of: TermsOf
         held = set(waiting[0].ordinals)
         free = _lowest_free(held)
         for candidate in waiting:
-            terms = terms_of(candidate.task, candidate.constraints)
+            terms = get_limit(candidate.task, candidate.constraints)
             if terms.to is None:
                 chosen.append((candidate.id, None, None, terms.constraints))
                 continue
             declared[key] = terms.to
             if len(held) >= terms.to:
-                break  # It is next, whatever those behind it would be allowed.
+                break  # This job is next in order. Later jobs must not overtake it, even if their limit is higher.
             chosen.append((candidate.id, next(free), terms.duration, None))
     if changed := {key: to for key, to in declared.items() if locked[key] != to}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
@@ -165,7 +170,11 @@ def _held(keys: Iterable[str]) -> dict[str, set[int]]:
 
 
 def _lowest_free(held: set[int]) -> Iterator[int]:
-    """Take the lowest ordinal that is free, again and again; with fewer held than allowed it is within the limit."""
+    """
+    Yield the lowest free slot number and add it to `held`, repeatedly.
+
+    While fewer slots are held than the limit allows, the lowest free number is never above the limit.
+    """
     for ordinal in count(1):
         if ordinal not in held:
             held.add(ordinal)
@@ -187,9 +196,11 @@ def _create(missing: Mapping[str, Terms]) -> None:
 
 def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, deque[int]]:
     """
-    Return free ordinals by key, one for each time it is `wanted`, as far as its limit allows, parked tasks included.
+    Return free slot numbers for each key: one per occurrence in `wanted`, as far as the key's limit allows.
 
-    In the caller's transaction, and until its end, under the lock of the semaphores: who wants the same key waits.
+    Parked jobs count towards the limit, so that a new job cannot overtake them. The semaphores stay locked until the
+    caller's transaction ends. Other transactions that reserve the same key wait until then.
+
     Locks: semaphores.
     """
     keys = sorted(set(wanted))
@@ -199,36 +210,44 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, dequ
             _create({key: terms[key] for key in missing})
         locked = dict(sql.LOCK.tuples(keys=keys))
         if len(locked) == len(keys):
-            break  # Else one was swept in between.
+            break  # Otherwise a sweep deleted a semaphore in the meantime, so create it again.
     if changed := {key: to for key in keys if (to := terms[key].to or 1) != locked[key]}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
     held = _held(keys)
-    most = [terms[key].to or 1 for key in keys]
-    parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=most))
+    limits = [terms[key].to or 1 for key in keys]
+    parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
     free: dict[str, deque[int]] = {}
     for key, times in Counter(wanted).items():
-        room = (terms[key].to or 1) - (len(held[key]) + parked.get(key, 0))
-        free[key] = deque(islice(_lowest_free(held[key]), max(0, min(times, room))))
+        available = (terms[key].to or 1) - (len(held[key]) + parked.get(key, 0))
+        free[key] = deque(islice(_lowest_free(held[key]), max(0, min(times, available))))
     return free
 
 
-# --- while it runs ------------------------------------------------------------------------------------
+# --- leases of running jobs ---------------------------------------------------------------------------
 
 
 def least_duration() -> float:
-    """Return how many seconds a slot is leased at least: one lease of a message and one beat."""
+    """Return the minimum length of a slot's lease in seconds: one job lease plus one heartbeat interval."""
     settings = get_settings()
     return settings.VISIBILITY_TIMEOUT + settings.beat_interval
 
 
 def start_leases(ids: Sequence[int]) -> set[int]:
-    """Start the leases of slots whose messages are about to run, and return those messages. Locks: semaphore_slots."""
+    """
+    Start the slot leases of jobs that are about to run, and return the ids of the jobs that have a slot.
+
+    Locks: semaphore_slots.
+    """
     return {id for (id,) in sql.START_LEASES.tuples(ids=list(ids), least=least_duration())} if ids else set()
 
 
 def renew_leases(deliveries: Sequence[Delivery]) -> None:
-    """Renew the slots of messages whose lease a beat has just renewed. Locks: semaphore_slots (skipping)."""
-    tasks = [delivery for delivery in deliveries if delivery.event is None]  # Copies of events have none.
+    """
+    Renew the slot leases of jobs whose own leases the heartbeat has just renewed.
+
+    Locks: semaphore_slots (SKIP LOCKED).
+    """
+    tasks = [delivery for delivery in deliveries if delivery.event is None]  # Event handlers never hold slots.
     if tasks:
         sql.RENEW.count(**token_arrays(tasks), least=least_duration())
 
@@ -237,7 +256,13 @@ heartbeat.on_renewed.append(renew_leases)
 
 
 def stop_leases(ids: Sequence[int]) -> None:
-    """Keep the slots of messages that wait again, without a lease: waiting is not silence. Locks: semaphore_slots."""
+    """
+    Clear the slot leases of jobs that are waiting to run again.
+
+    The jobs keep their slots. A waiting job gets no heartbeats, so a lease would expire and free the slot.
+
+    Locks: semaphore_slots.
+    """
     if ids:
         sql.STOP_LEASES.count(ids=list(ids))
 
@@ -246,12 +271,16 @@ def stop_leases(ids: Sequence[int]) -> None:
 
 
 def free(ids: Sequence[int]) -> list[str]:
-    """Free the slots of messages that are settled or parked, and return their keys. Locks: semaphore_slots."""
+    """Free the slots of jobs that have ended or were parked, and return the slots' keys. Locks: semaphore_slots."""
     return [key for (key,) in sql.FREE.tuples(ids=list(ids))] if ids else []
 
 
 def free_seen(seen: Sequence[Seen]) -> list[tuple[int, str]]:
-    """Free slots that nobody has leased anew since they were seen; return (message, key). Locks: semaphore_slots."""
+    """
+    Free the slots whose lease has not changed since they were read, and return (job id, key) pairs.
+
+    Locks: semaphore_slots.
+    """
     if not seen:
         return []
     rows: list[Any] = sql.FREE_SEEN.tuples(
@@ -261,11 +290,11 @@ def free_seen(seen: Sequence[Seen]) -> list[tuple[int, str]]:
 
 
 def silent(limit: int) -> list[Seen]:
-    """Return running holders that have not been heard of for their duration."""
+    """Return the slots whose lease has expired because their running job has missed its heartbeats."""
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
     return [Seen(*row) for row in sql.SILENT.tuples(lease=lease, limit=limit)]
 
 
 def of_key(key: str, limit: int) -> list[Seen]:
-    """Return the slots of a key."""
+    """Return up to `limit` held slots of a key."""
     return [Seen(*row) for row in sql.OF_KEY.tuples(key=key, limit=limit)]

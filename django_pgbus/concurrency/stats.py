@@ -1,8 +1,9 @@
 """
-Read-only numbers of the limits, for people: admin, metrics and MCP all read these.
+Read-only statistics about concurrency limits, for the admin, the metrics and the MCP tools.
 
-Parked tasks and slots are counted to a million, and say so beyond. The keys are the busiest ones; of each at most
-`LOOKED_AT` holders are looked at, of one by itself all. Each function asks a fixed number of times, whatever there is.
+Counting stops at one million parked jobs or slots, and the returned `Count` shows whether there are more. A list of keys
+inspects at most `LOOKED_AT` slots per key, while `key()` inspects all slots of its key. Each function runs a fixed number
+of queries, regardless of the amount of data.
 """
 
 from __future__ import annotations
@@ -20,24 +21,24 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues.stats import Count
 
 LIMIT: Final = 1_000_000
-REACH: Final = 100_000  # of the longest parked, to find the first that is due; a quick count goes as far
+REACH: Final = 100_000  # parked jobs searched for the oldest due one; also the default count limit
 MOST_KEYS: Final = 100
-LOOKED_AT: Final = 1_000  # of one key among others: holders, and the front of its line
-MOST_HOLDERS: Final = 20  # named of one key
-WAITERS: Final = 10_000  # counted of one uniqueness key, or before one parked job
+LOOKED_AT: Final = 1_000  # slots, and parked jobs, inspected for each key in a list
+MOST_HOLDERS: Final = 20  # slot holders listed for each key
+WAITERS: Final = 10_000  # limit when counting the jobs parked for a uniqueness key, or ahead of a job
 
 
 class Lease(StrEnum):
-    """How the holder of a slot is."""
+    """The state of the job that holds a slot."""
 
-    BEATING = "beating"  # runs, and was heard of
-    WAITING = "waiting"  # in line, or for its next attempt: no lease, and none needed
-    SILENT = "silent"  # runs, if it lives: the lease of its slot or of its message is past
+    BEATING = "beating"  # running, and its heartbeats arrive
+    WAITING = "waiting"  # waiting for a worker or for its next attempt, so it needs no lease
+    SILENT = "silent"  # started, but the lease of the slot or of the job has expired
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parked:
-    """Who waits for one thing; `oldest` in seconds, of those that are due."""
+    """A count of parked jobs. `oldest` is the longest wait among the jobs that are due, in seconds."""
 
     number: Count
     oldest: float | None
@@ -45,7 +46,7 @@ class Parked:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Totals:
-    """All keys together; who waits for a uniqueness key is counted apart."""
+    """Totals over all keys. `parked` counts jobs waiting for a slot, `parked_for_keys` jobs waiting for a uniqueness key."""
 
     parked: Parked
     parked_for_keys: Parked
@@ -55,7 +56,7 @@ class Totals:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holder:
-    """A message that holds a slot; one that is not in line is delayed."""
+    """A job that holds a slot. `in_line` is True if the job is ready or running, and False if it is delayed."""
 
     message: int
     lease: Lease
@@ -64,7 +65,11 @@ class Holder:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backend:
-    """The database session whose open transaction holds the row of a semaphore; `since` if we may know."""
+    """
+    The database session whose open transaction has locked a semaphore row.
+
+    `since` is the start of that transaction, or None if our database role is not allowed to see it.
+    """
 
     pid: int
     application: str
@@ -74,11 +79,15 @@ class Backend:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyStats:
     """
-    One key now: its slots, its holders by their lease, its parked tasks; `oldest` in seconds.
+    The current state of one concurrency key: its slots, the jobs that hold them, and its parked jobs.
 
-    `leased` are the runs that Release leaves alone unless told, as "message:delivery"; `highest` is the highest id
-    of the parked ones; `not_due` of them wait for their time first. `capacity` is None where no semaphore is stored;
-    `seen_at` is the database's clock, as it writes it.
+    capacity: the limit, or None if the key has no semaphore row.
+    beating, waiting, silent: the number of slot holders in each `Lease` state.
+    leased: the runs with a valid lease, as "job id:delivery number". `release()` skips them unless `even_running` is set.
+    not_due: the number of parked jobs that are scheduled for later.
+    highest: the highest id among the parked jobs.
+    oldest: the longest wait of a parked job, in seconds.
+    seen_at: the database time of this snapshot, as a PostgreSQL timestamp string.
     """
 
     key: str
@@ -101,13 +110,13 @@ class KeyStats:
 
     @property
     def at_limit(self) -> bool:
-        """Return whether nobody else gets a slot."""
+        """Return whether all slots of the key are taken."""
         return self.capacity is not None and self.slots.number >= self.capacity
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SlotStats:
-    """The slot that one job holds; `leased_until` only while it runs."""
+    """The slot that one job holds. `leased_until` is None unless the job is running."""
 
     key: str
     ordinal: int
@@ -116,14 +125,14 @@ class SlotStats:
 
 
 def parked(limit: int = REACH) -> tuple[Parked, Parked]:
-    """Return who waits for a slot, and who for a uniqueness key, each counted to `limit`."""
+    """Return the counts of jobs waiting for a slot and of jobs waiting for a uniqueness key, each capped at `limit`."""
     rows = stats_sql.PARKED.rows(limit=limit, reach=REACH)
     found = {row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows}
     return found["semaphore"], found["key"]
 
 
 def totals() -> Totals:
-    """Return the numbers of all keys together."""
+    """Return the totals over all concurrency keys."""
     for_slots, for_keys = parked(LIMIT)
     row = stats_sql.SLOTS.row(limit=LIMIT)
     return Totals(
@@ -135,40 +144,48 @@ def totals() -> Totals:
 
 
 def busiest(most: int = MOST_KEYS) -> list[KeyStats]:
-    """Return the busiest keys: most parked first, then most slots; beyond a million parked, of the first by key."""
+    """
+    Return the keys with the most parked jobs. Ties go to the key with more held slots.
+
+    If more than one million jobs are parked, only the first million in key order are considered.
+    """
     return described([row.key for row in stats_sql.BUSIEST.rows(limit=LIMIT, most=most)])
 
 
 def key(stored: str) -> KeyStats | None:
-    """Return one key by its stored form, None if nobody holds a slot of it or waits for one."""
+    """Return the statistics of a key, given in its stored form, or None if no job holds or waits for one of its slots."""
     (found,) = described([stored], MOST)
     return found if found.slots or found.parked else None
 
 
-def described(stored: Sequence[str], looked_at: int = LOOKED_AT) -> list[KeyStats]:
-    """Return these keys in this order, whatever is known of them; of each so many holders are looked at."""
+def described(stored: Sequence[str], max_inspected: int = LOOKED_AT) -> list[KeyStats]:
+    """
+    Return the statistics of these keys in the given order, including unused keys.
+
+    At most `max_inspected` slots and parked jobs are inspected in detail for each key.
+    """
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
     holders: dict[str, list[Holder]] = defaultdict(list)
     for row in stats_sql.HOLDERS.rows(keys=list(stored), each=MOST_HOLDERS, lease=lease):
         holders[row.key].append(Holder(message=row.message_id, lease=Lease(row.lease), in_line=row.in_line))
-    rows = stats_sql.KEYS.rows(keys=list(stored), limit=LIMIT, looked_at=looked_at, lease=lease)
+    rows = stats_sql.KEYS.rows(keys=list(stored), limit=LIMIT, looked_at=max_inspected, lease=lease)
     return [_key(row, holders[row.key]) for row in rows]
 
 
 def waiting_for(unique_keys: Sequence[str]) -> dict[str, Count]:
-    """Return how many tasks are parked for each of these uniqueness keys, where there are any."""
+    """Return the number of parked jobs for each of these uniqueness keys. Keys without parked jobs are omitted."""
     rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=WAITERS)
     return {row.key: _count(row.number, WAITERS) for row in rows}
 
 
 def slot_of(message: int) -> SlotStats | None:
-    """Return the slot that a job holds, None if it holds none."""
+    """Return the slot that a job holds, or None if the job has no slot."""
     row = stats_sql.SLOT.row(message=message)
     return None if row is None else SlotStats(**row._asdict())
 
 
 def ahead(waits_for: str, key: str, priority: int, id: int) -> Count:
-    """Return how many parked jobs are let in before this one, of those that are due and wait for the same."""
+    """Return how many due parked jobs with the same key will be promoted before this job."""
     row = stats_sql.AHEAD.row(waits_for=waits_for, key=key, priority=priority, id=id, limit=WAITERS)
     return _count(row.number, WAITERS)
 
@@ -199,5 +216,5 @@ def _key(row: Any, holders: Sequence[Holder]) -> KeyStats:
 
 
 def _count(number: int, most: int) -> Count:
-    """Return a count of rows of which one more than `most` were looked for."""
+    """Turn the result of a count with `LIMIT most + 1` into a `Count` that shows whether there are more rows."""
     return Count(min(number, most), number > most)

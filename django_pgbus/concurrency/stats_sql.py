@@ -1,14 +1,15 @@
 """
-The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows.
+The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Parked tasks and slots are counted in the order of an index that holds all it takes. What it takes to describe keys is
-read for the few that are shown, however many there are.
+Parked jobs and slots are counted in the order of an index that contains all the required columns. Details are read only
+for the few keys that are displayed.
 """
 
 from django_pgbus.postgres import Statement
 
-# Who waits, by what for. A task that is not due waits for its time, so it has no wait of this kind yet. Nobody is looked
-# for among those who wait for something else where nobody waits for this: mostly nobody does for a uniqueness key.
+# Count the jobs that wait for a slot and the jobs that wait for a uniqueness key, and find the longest wait of each kind.
+# Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of the kind is
+# parked, which is the usual case for uniqueness keys.
 PARKED = Statement(
     sql="""
     SELECT kind.waits_for,
@@ -50,7 +51,8 @@ PARKED = Statement(
     """
 )
 
-# The semaphore of each key by its own index: nobody says that there are as few semaphores as keys with slots.
+# Count the held slots and the keys that are at their limit. Each semaphore is looked up by its key instead of joined,
+# because there can be far more semaphores than keys with held slots.
 SLOTS = Statement(
     sql="""
     SELECT coalesce(sum(held.number), 0)::bigint AS held,
@@ -102,8 +104,9 @@ BUSIEST = Statement(
     """
 )
 
-# Who holds the row of a semaphore has left its transaction id there; who is about to create the row holds the advisory
-# lock of `sql.WAIT_TO_CREATE`. The oldest wait of a key is that of its lowest id or of one at the front of its line.
+# Describe the given keys. The session that has locked a semaphore is found through the transaction id in the row's
+# `xmax`. A session that is still creating the row is found through the advisory lock from `sql.WAIT_TO_CREATE`. The
+# longest wait is taken from the parked job with the lowest id and from the first jobs in promotion order.
 KEYS = Statement(
     sql="""
     WITH sessions AS MATERIALIZED (
@@ -282,7 +285,7 @@ HOLDERS = Statement(
     """
 )
 
-# How many wait for each of these uniqueness keys.
+# Count the parked jobs that wait for each of these uniqueness keys.
 WAITING_FOR = Statement(
     sql="""
     SELECT wanted.key, waiting.number
@@ -302,7 +305,7 @@ WAITING_FOR = Statement(
     """
 )
 
-# Of one job: the slot that it holds, if it holds one.
+# Read the slot that a job holds, if any.
 SLOT = Statement(
     sql="""
     SELECT slot.key, slot.ordinal, slot.taken_at, slot.leased_until
@@ -311,7 +314,8 @@ SLOT = Statement(
     """
 )
 
-# Who of the same line is let in before a parked job that is due: better priority first, then who came first.
+# Count the due jobs of the same key that will be promoted before a parked job: those with a higher priority, and those
+# with the same priority and a lower id.
 AHEAD = Statement(
     sql="""
     SELECT count(*) AS number

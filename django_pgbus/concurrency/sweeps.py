@@ -1,4 +1,4 @@
-"""Repairs of the limits that need nothing but these tables; those that move messages stand in `tasks/sweeps.py`."""
+"""Periodic cleanup of semaphores and slots. The sweeps that also move jobs are in `tasks/sweeps.py`."""
 
 from __future__ import annotations
 
@@ -14,10 +14,13 @@ BATCH: Final = 1000
 
 def forget_semaphores(after: str) -> tuple[str, int, list[str]]:
     """
-    Delete unused semaphores after `after`; return where to go on ("": from the start), how many, and what was locked.
+    Delete unused semaphores whose key sorts after `after`.
 
-    Nobody can lose by it: who wants one makes it anew. Whoever found one locked relies on the caller to look again at
-    these keys after the commit. Locks: semaphores (skipping).
+    Return the next value for `after` ("" to start over), the number deleted, and the keys that were locked. The caller
+    must check those keys for free slots after the commit, because other transactions skipped them while they were locked.
+    Deleting is safe, because a semaphore is created again when it is needed.
+
+    Locks: semaphores (SKIP LOCKED).
     """
     keys = [key for (key,) in sql.UNUSED.tuples(after=after, limit=BATCH)]
     count, locked = 0, []
@@ -30,16 +33,18 @@ def forget_semaphores(after: str) -> tuple[str, int, list[str]]:
 
 def reap_slots(after: int) -> tuple[int, set[str]]:
     """
-    Free slots whose messages are nowhere; return where to go on (0: from the start) and the keys.
+    Free slots whose job no longer exists. Return the next value for `after` (0 to start over) and the slots' keys.
 
-    Only a restore or a hand in psql leaves such a slot behind. Locks the slot first and tests again in a second
-    statement. Locks: semaphore_slots (skipping).
+    Only a database restore or a manual DELETE leaves such a slot behind. Each slot is locked first, and a second
+    statement then checks again that its job is missing.
+
+    Locks: semaphore_slots (SKIP LOCKED).
     """
-    looked = sql.UNOWNED.rows(after=after, limit=BATCH)
-    unowned = [row.message_id for row in looked if row.unowned]
+    scanned = sql.UNOWNED.rows(after=after, limit=BATCH)
+    unowned = [row.message_id for row in scanned if row.unowned]
     freed: set[str] = set()
     if unowned:
         with transaction.atomic(using=database()):
             locked = [id for (id,) in sql.LOCK_UNOWNED.tuples(ids=unowned)]
             freed = {key for (key,) in sql.REAP.tuples(ids=locked)} if locked else set()
-    return looked[-1].message_id if len(looked) == BATCH else 0, freed
+    return scanned[-1].message_id if len(scanned) == BATCH else 0, freed

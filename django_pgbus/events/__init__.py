@@ -1,11 +1,11 @@
 """
-Events: published once, handled by everybody who subscribed, each on its own.
+The event bus: an event is published once, and every subscribed handler processes it independently.
 
-`publish` writes one message for each handler whose pattern matches, in the caller's transaction and in one statement; what
-matches is read from a table that workers write when they start, so a publisher needs none of the handlers' code. From
-then on each copy is a message like a task's: its own retries, backoff, lease and dead letter. One handler's failure
-repeats only itself.
+`publish()` stores one job, called a copy of the event, for each handler with a matching pattern. It uses one statement in
+the caller's transaction. The patterns come from a table that workers write when they start, so the publisher does not
+need the handlers' code. Like any job, each copy has its own retries, backoff, lease and dead letter. If one handler
+fails, only that handler is retried.
 
-A delivery comes at least once. What must not run twice for one event is `transactional`, or `idempotent`: then at most
-one run of it counts (`idempotency/`).
+Events are delivered at least once. If a handler must not take effect twice for one event, declare it `transactional` or
+`idempotent`. An idempotent handler completes at most once per event (see `django_pgbus.idempotency`).
 """

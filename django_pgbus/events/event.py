@@ -1,4 +1,4 @@
-"""What a handler is given."""
+"""`Event`, the object that is passed to event handlers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from uuid import UUID
 
 
 def new_id() -> UUID:
-    """Return a UUID of version 7: ids that follow one another are neighbours in an index (RFC 9562, 5.7)."""
+    """Return a time-ordered UUID (version 7, RFC 9562), so that consecutive ids are close together in an index."""
     if (make := getattr(uuid, "uuid7", None)) is not None:  # Python 3.14
         return make()  # type: ignore[no-any-return]
     value = (time.time_ns() // 1_000_000 & 0xFFFF_FFFF_FFFF) << 80 | int.from_bytes(os.urandom(10))
@@ -28,12 +28,14 @@ CAUSE: Final = "causation_id"
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
     """
-    One event, as one of its handlers gets it.
+    An event, as it is passed to a handler.
 
-    `id` is the same for all handlers and in every delivery. `published_at` is the database's clock at `publish`, `attempt`
-    counts the runs of this copy that count, the present one included. The defaults are for those who
-    call a handler themselves, as in `audit(Event(topic="orders.created", payload={"order": 42}))`. Payload and headers do
-    not appear in its repr, which ends up in logs.
+    id: the event's id, which is the same for all handlers and all attempts.
+    published_at: the database time at which the event was published.
+    attempt: the number of this handler's current attempt, starting at 1.
+
+    The defaults let you call a handler directly, for example in a test: `audit(Event(topic="orders.created",
+    payload={"order": 42}))`. The repr omits the payload and the headers to keep them out of logs.
     """
 
     topic: str
@@ -45,9 +47,9 @@ class Event:
 
     @property
     def correlation_id(self) -> str:
-        """Return what all events have in common that one led to, however many steps before: its id if nothing else."""
+        """Return the id that links a chain of related events: the `correlation_id` header, or else this event's own id."""
         return str(self.headers.get(CORRELATION) or self.id)
 
 
-# The event whose handler runs in this context.
+# The event that is being handled in the current context, if any.
 current: ContextVar[Event | None] = ContextVar("pgbus_current_event", default=None)

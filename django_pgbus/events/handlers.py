@@ -1,5 +1,5 @@
 """
-`subscribe`: what makes a function, or a class with `handle`, a handler of events.
+The `subscribe` decorator, which turns a function, or a class with a `handle` method, into an event handler.
 
     @subscribe("orders.#", idempotent=True)
     def audit(event): ...
@@ -8,8 +8,8 @@
     class Confirm:
         async def handle(self, event): ...
 
-The function or class stays what it is and can be called in tests. Modules named `handlers` or `streams` in the installed
-apps are imported when a worker starts and after `migrate`.
+The decorator returns the function or class unchanged, so tests can call it directly. Modules named `handlers` or
+`streams` in the installed apps are imported when a worker starts and after `migrate`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
-from django_pgbus.tasks.discovery import autodiscover as autodiscover  # with what else declares itself
+from django_pgbus.tasks.discovery import autodiscover as autodiscover  # re-exported for callers
 from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
@@ -48,7 +48,7 @@ DEFAULT_QUEUE: Final = "events"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Handler:
-    """A handler as it was declared: `target` is the function or class, `queue` as it is stored, with its @."""
+    """A declared event handler. `target` is the function or class, and `queue` is the queue name with its "@" prefix."""
 
     path: str
     target: Callable[..., Any]
@@ -60,11 +60,11 @@ class Handler:
 
     @property
     def is_async(self) -> bool:
-        """Return whether it is to be awaited."""
+        """Return whether the handler is a coroutine function."""
         return inspect.iscoroutinefunction(_function(self.target))
 
 
-# What has been declared in this process, by path.
+# The handlers declared in this process, by dotted path.
 handlers: dict[str, Handler] = {}
 
 
@@ -80,15 +80,21 @@ def subscribe(
     sensitive: Iterable[str] = (),
 ) -> Callable[[F], F]:
     """
-    Make a function, or a class with a method `handle`, a handler of the events whose topic matches one of `patterns`.
+    Register a function, or a class with a `handle` method, as a handler for events whose topic matches a pattern.
 
-    It gets one `Event`, from a queue of events of its own or shared (`queue_name`; shown as `@name`). With `idempotent` at
-    most one run of it counts for each event. `max_attempts`, `timeout` and `transactional` as for tasks;
-    `backoff(exception, event)` returns the wait before the next attempt, or None to give up; `sensitive` names keys of
-    the payload that nobody may read. Raises InvalidTopic or InvalidHandler.
+    The handler is called with one `Event`.
+
+    queue_name: the event queue to use. Several handlers can share a queue. Event queues are displayed as `@name`.
+    idempotent: if True, the handler completes at most once per event id, even if the event is published again.
+    max_attempts, timeout, transactional: the same as for tasks.
+    backoff: a function `backoff(exception, event)` that returns the delay before the next attempt, or None to stop
+        retrying.
+    sensitive: the payload keys whose values are masked wherever the event is displayed.
+
+    Invalid arguments raise InvalidTopic or InvalidHandler.
     """
     if not patterns:
-        raise InvalidHandler('subscribe() needs at least one pattern of topics, as in @subscribe("orders.#").')
+        raise InvalidHandler('subscribe() needs at least one topic pattern, as in @subscribe("orders.#").')
     if callable(patterns[0]):
         raise InvalidHandler('subscribe() needs parentheses and a pattern: @subscribe("orders.#").')
     texts = tuple(dict.fromkeys(compiled(pattern).text for pattern in patterns))
@@ -117,9 +123,7 @@ def subscribe(
         )
         before = handlers.get(path)
         if before is not None and inspect.unwrap(target, stop=lambda inner: inner is before.target) is before.target:
-            raise InvalidHandler(
-                f"{path} is subscribed twice. Give one subscribe() all its patterns, separated by commas."
-            )
+            raise InvalidHandler(f"{path} is subscribed twice. Pass all of its patterns to a single subscribe() call.")
         handlers[path] = handler
         if policy.transactional:
             transactional_paths.add(path)
@@ -129,22 +133,22 @@ def subscribe(
 
 
 def called(target: Any) -> Callable[..., Any]:
-    """Return what is called with an event for a function, or for a class with `handle`, made anew for each delivery."""
+    """Return the function to call with an event. For a class, that function creates a new instance for every event."""
     if not inspect.isclass(target):
         function: Callable[..., Any] = target
         return function
-    made: Any = target
-    if inspect.iscoroutinefunction(made.handle):
+    handler_class: Any = target
+    if inspect.iscoroutinefunction(handler_class.handle):
 
         async def ahandle(event: Any) -> Any:
-            return await made().handle(event)
+            return await handler_class().handle(event)
 
         return ahandle
-    return lambda event: made().handle(event)
+    return lambda event: handler_class().handle(event)
 
 
 def event_queue(name: object) -> str:
-    """Return the name under which a queue of events is stored; raises InvalidHandler."""
+    """Return the stored name of an event queue, with its "@" prefix. Raise InvalidHandler if the name is not valid."""
     try:
         plain = name.removeprefix(EVENT_QUEUE) if isinstance(name, str) else name
         return check_name(f"{EVENT_QUEUE}{check_name(plain)}")
@@ -154,31 +158,32 @@ def event_queue(name: object) -> str:
 
 def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
     """
-    Return a handler and what is called with the event, or raise ImportError saying what is at this path instead.
+    Return the handler at a dotted path and the function to call with the event.
 
-    A decorator above `subscribe` counts: what the module has under that name is called. So does another name for the same
-    handler, `audit = audit_orders`: it was renamed.
+    The function is the object that the module has under that name, so decorators above `@subscribe` take effect. The path
+    may also be an alias that was left behind after a rename, such as `audit = audit_orders`. Raise ImportError if the
+    path does not lead to a handler.
     """
     found = imported(path, "handler")
     handler = handlers.get(path) or renamed(found)
     if handler is None or not callable(found):
         raise ImportError(
-            f"The handler {path} cannot be run: there is a {type(found).__name__} that is not subscribed to anything. "
-            'Was @subscribe("...") taken away?'
+            f"The handler {path} cannot be run: the {type(found).__name__} at that path is not subscribed to any topic. "
+            'Was its @subscribe("...") decorator removed?'
         )
     return handler, called(found)
 
 
 def handler_at(path: str) -> Handler | None:
-    """Return the handler at a stored path, or None where this process cannot import it."""
+    """Return the handler at a dotted path, or None if this process cannot import it."""
     try:
         return find_handler(path)[0]
-    except (Exception, SystemExit):  # importing runs code of the project
+    except (Exception, SystemExit):  # importing runs project code, which can raise anything
         return None
 
 
 def renamed(found: Any) -> Handler | None:
-    """Return the handler that this very function or class is under its present name."""
+    """Return the handler that was declared with this function or class, or None if there is no such handler."""
     return next((handler for handler in handlers.values() if handler.target is found), None)
 
 
@@ -190,26 +195,28 @@ def _function(target: Any) -> Callable[..., Any]:
 def _checked_path(target: Any) -> str:
     if isinstance(target, Task):
         raise InvalidHandler(
-            f"{target.module_path} is a task. A handler is a plain function that takes an event; let it enqueue the task."
+            f"{target.module_path} is a task. Subscribe a plain function that takes an event and enqueues the task."
         )
     is_class = inspect.isclass(target)
     name = getattr(target, "__qualname__", "")
     if not (is_class or inspect.isfunction(target)) or not name:
         raise InvalidHandler(
-            f"subscribe() takes a function or a class with a method `handle`, not {short_repr(target)}."
+            f"subscribe() expects a function or a class with a `handle` method, got {short_repr(target)}."
         )
     path = f"{target.__module__}.{name}"
     if "<" in name:
-        raise InvalidHandler(f"Workers cannot import {name}: write the handler at the top level of a module.")
+        raise InvalidHandler(f"Workers cannot import {name}: define the handler at the top level of a module.")
     if target.__module__ == "__main__":
         raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
     if is_class and not callable(getattr(target, "handle", None)):
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
     if error := (call_error(target, 0) or call_error(target.handle, 2)) if is_class else call_error(target, 1):
-        takes = "is made without arguments and its `handle` takes one event" if is_class else "takes one event"
-        raise InvalidHandler(f"A handler {takes}; {path} cannot be called so: {error}.")
+        rule = "is handler_class without arguments and its `handle` takes one event" if is_class else "takes one event"
+        raise InvalidHandler(f"{path} has the wrong signature: {error}. A handler {rule}must take one event.")
     if inspect.isgeneratorfunction(_function(target)) or inspect.isasyncgenfunction(_function(target)):
-        raise InvalidHandler(f"{path} contains a yield: calling it would make a generator and run nothing of it.")
+        raise InvalidHandler(
+            f"{path} contains a yield, so calling it would not run its body. A handler cannot be a generator."
+        )
     return path
 
 
@@ -222,5 +229,5 @@ def _checked_priority(value: object) -> int:
 
 def _checked_flag(name: str, value: object) -> bool:
     if not isinstance(value, bool):
-        raise InvalidHandler(f"{name} is True or False, not {short_repr(value)}.")
+        raise InvalidHandler(f"{name} must be True or False, got {short_repr(value)}.")
     return value

@@ -1,4 +1,4 @@
-"""Which handler gets which topics."""
+"""The model that stores which handlers subscribe to which topics."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class Subscription(models.Model):
-    """One pattern of one handler, as a worker declared it from its code."""
+    """A handler's subscription to one topic pattern. Workers write these rows from the `@subscribe` declarations."""
 
     id = models.BigAutoField(primary_key=True)
     pattern = models.CharField(_("pattern"), max_length=255)
@@ -17,7 +17,7 @@ class Subscription(models.Model):
     queue = models.CharField(_("queue"), max_length=200)
     priority = models.SmallIntegerField(_("priority"), db_default=0)
     idempotent = models.BooleanField(_("idempotent"), db_default=False)
-    # What the pattern is looked up and matched by (events/topics.py).
+    # The compiled pattern: `prefix` and `suffix` serve the index lookup, and `regex` confirms the match (see topics.py).
     prefix = models.CharField(max_length=255, db_default="")
     suffix = models.CharField(max_length=255, db_default="")
     regex = models.TextField()
@@ -27,7 +27,7 @@ class Subscription(models.Model):
     class Meta:
         db_table = "pgbus_subscriptions"
         verbose_name = _("subscription")
-        verbose_name_plural = _("events")  # the page that shows them, and what becomes of events beside them
+        verbose_name_plural = _("events")  # title of the admin page, which also lists published events
         default_permissions = ("view",)
         permissions = [("unbind_subscription", _("Can remove subscriptions"))]
         constraints = [models.UniqueConstraint(fields=["handler", "pattern"], name="pgbus_subscriptions_once")]

@@ -1,7 +1,7 @@
 """
-`publish`: one message for each handler that matches, in the caller's transaction.
+Publish events by storing one job for each matching handler, in the caller's transaction.
 
-What is wrong with topic, payload or headers is said before any SQL.
+The topic, the payload and the headers are validated before any SQL runs.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ from django_pgbus.tasks import tracing
 from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_priority
 
-CHUNK: Final = 500  # events of one statement
-LONGEST: Final = 1e9  # seconds
+CHUNK: Final = 500
+LONGEST: Final = 1e9
 
 
 def publish(
@@ -43,12 +43,18 @@ def publish(
     event_id: UUID | None = None,
 ) -> int:
     """
-    Store one copy of an event for each handler that subscribed to its topic, and return how many.
+    Publish an event to every handler that subscribes to its topic, and return the number of handlers.
 
-    In the caller's transaction: rolled back, nothing was published. `headers` travel with it; its correlation id is, unless
-    given, that of the event whose handler runs here. `priority` (-100 to 100) is that of the subscription unless given,
-    `delay` seconds or a timedelta. `event_id` is for who publishes the same event again: idempotent handlers run
-    once for it. Raises InvalidTopic, InvalidPayload naming the part, TypeError or ValueError, before any SQL.
+    The event is stored in the caller's transaction. If that transaction rolls back, nothing is published.
+
+    headers: extra values that handlers receive as `event.headers`.
+    correlation_id: links related events. Inside a handler, it defaults to the correlation id of the event being handled.
+    priority: from -100 to 100. It defaults to the priority of each subscription.
+    delay: how long to wait before the handlers run, in seconds or as a timedelta.
+    event_id: pass the same UUID when you publish an event again, so that idempotent handlers process it only once.
+
+    Invalid arguments raise InvalidTopic, InvalidPayload, TypeError or ValueError before any SQL runs. InvalidPayload
+    names the value that cannot be stored.
     """
     ids = None if event_id is None else [event_id]
     return _publish([_checked(topic, payload)], ids, headers, correlation_id, priority, delay)[0]
@@ -64,9 +70,10 @@ def publish_many(
     event_ids: Sequence[UUID] | None = None,
 ) -> list[int]:
     """
-    Publish (topic, payload) pairs, all or none, and return for each how many handlers get it.
+    Publish (topic, payload) pairs atomically, and return the number of handlers for each event.
 
-    One statement for five hundred. `headers` and the rest hold for all; `event_ids`, one for each.
+    Each SQL statement stores up to 500 events. `event_ids`, if given, must contain one id per event. The other options
+    are the same as for `publish()` and apply to all of the events.
     """
     pairs = [_checked_pair(index, pair) for index, pair in enumerate(events)]
     return _publish(pairs, event_ids, headers, correlation_id, priority, delay)
@@ -82,7 +89,7 @@ async def apublish(
     delay: float | timedelta | None = None,
     event_id: UUID | None = None,
 ) -> int:
-    """See publish()."""
+    """Publish an event from async code. See `publish()`."""
     return await sync_to_async(publish, thread_sensitive=True)(
         topic,
         payload,
@@ -103,7 +110,7 @@ async def apublish_many(
     delay: float | timedelta | None = None,
     event_ids: Sequence[UUID] | None = None,
 ) -> list[int]:
-    """See publish_many()."""
+    """Publish several events from async code. See `publish_many()`."""
     return await sync_to_async(publish_many, thread_sensitive=True)(
         events, headers=headers, correlation_id=correlation_id, priority=priority, delay=delay, event_ids=event_ids
     )
@@ -119,32 +126,32 @@ def _publish(
 ) -> list[int]:
     ids = [new_id() for _ in pairs] if event_ids is None else [_checked_id(id) for id in event_ids]
     if len(ids) != len(pairs):
-        raise ValueError(f"event_ids holds {len(ids)} ids for {len(pairs)} events.")
+        raise ValueError(f"event_ids must contain one id per event, got {len(ids)} ids for {len(pairs)} events.")
     if not pairs:
         return []
-    asked = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
+    options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
     tail = f',"headers":{_headers(headers, correlation_id)}}}'
     if not tracing.hooks:
-        return _sent(ids, pairs, tail, asked)
+        return _sent(ids, pairs, tail, options)
     one = len(pairs) == 1
     topic = pairs[0][0] if one or len({topic for topic, _ in pairs}) == 1 else ""
     about = tracing.Sending(operation="publish", destination=topic, count=len(pairs), id=str(ids[0]) if one else "")
     with tracing.sending(about):
-        return _sent(ids, pairs, tracing.carried(tail, about.headers), asked)
+        return _sent(ids, pairs, tracing.carried(tail, about.headers), options)
 
 
-def _sent(ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, asked: Mapping[str, Any]) -> list[int]:
-    """Store events whose document ends with `tail`, and announce them."""
+def _sent(ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, options: Mapping[str, Any]) -> list[int]:
+    """Store the events and send a signal for each. `tail` is the end of each event's JSON document, with the headers."""
     bodies = [f'{{"payload":{body}{tail}' for _, body in pairs]
     topics = [topic for topic, _ in pairs]
     if len(pairs) <= CHUNK:
-        counts = _store(ids, topics, bodies, asked)
+        counts = _store(ids, topics, bodies, options)
     else:
         with transaction.atomic(using=database()):
             counts = []
             for start in range(0, len(pairs), CHUNK):
                 part = slice(start, start + CHUNK)
-                counts += _store(ids[part], topics[part], bodies[part], asked)
+                counts += _store(ids[part], topics[part], bodies[part], options)
     for id, topic, copies in zip(ids, topics, counts, strict=True):
         if copies:
             signals.event_published.send_robust(sender=None, topic=topic, event_id=id, handlers=copies)
@@ -153,7 +160,7 @@ def _sent(ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, aske
     return counts
 
 
-def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], asked: Mapping[str, Any]) -> list[int]:
+def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]) -> list[int]:
     found = [lookups(topic) for topic in topics]
     rows = sql.PUBLISH.tuples(
         ids=list(ids),
@@ -161,7 +168,7 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], as
         payloads=texts(bodies),
         prefixes=[prefixes for prefixes, _ in found],
         suffixes=[suffixes for _, suffixes in found],
-        **asked,
+        **options,
     )
     counts = [0] * len(topics)
     levels: dict[Level, int] = {}
@@ -174,7 +181,7 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], as
                 levels[Level(queue, priority)] = number
             case "later":
                 levels[Level(queue, priority)] = 0
-                due[queue] = asked["delay"].total_seconds()
+                due[queue] = options["delay"].total_seconds()
     if levels:
         wake.after_commit(levels, due)
     return counts
@@ -190,7 +197,7 @@ def _checked_pair(index: int, pair: Any) -> tuple[str, str]:
         case [topic, payload]:
             pass
         case _:
-            raise InvalidPayload(f"{place} is not a pair (topic, payload).", path=place)
+            raise InvalidPayload(f"{place} must be a (topic, payload) pair.", path=place)
     try:
         return _checked(topic, payload)
     except InvalidTopic as error:
@@ -201,10 +208,10 @@ def _checked_pair(index: int, pair: Any) -> tuple[str, str]:
 
 def _headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> str:
     if headers is not None and not isinstance(headers, Mapping):
-        raise InvalidPayload(f"headers is a dict, not a {type(headers).__name__}.", path="headers")
+        raise InvalidPayload(f"headers must be a dict, got {type(headers).__name__}.", path="headers")
     if correlation_id is not None and (not isinstance(correlation_id, str) or not correlation_id):
         raise InvalidPayload(
-            f"correlation_id is a text that is not empty, not {short_repr(correlation_id)}.", path="correlation_id"
+            f"correlation_id must be a non-empty string, got {short_repr(correlation_id)}.", path="correlation_id"
         )
     cause = current.get()
     carried = {} if cause is None else {CORRELATION: cause.correlation_id, CAUSE: str(cause.id)}
@@ -219,11 +226,13 @@ def _checked_delay(value: object) -> timedelta | None:
         return None
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < LONGEST:
-        raise ValueError(f"delay is a number of seconds from 0 or a timedelta, not {short_repr(value)}.")
+        raise ValueError(
+            f"delay must be a number of seconds or a timedelta, at least 0 and under 1e9 seconds, got {short_repr(value)}."
+        )
     return timedelta(seconds=seconds) if seconds else None
 
 
 def _checked_id(value: object) -> UUID:
     if not isinstance(value, UUID):
-        raise TypeError(f"event_id is a uuid.UUID, not {short_repr(value)}.")
+        raise TypeError(f"event_id must be a uuid.UUID, got {short_repr(value)}.")
     return value

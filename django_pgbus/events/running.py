@@ -1,4 +1,4 @@
-"""How a handler is run: the event it gets, and what is said of it."""
+"""Run event handlers in a worker: build the `Event`, and send `event_processed` after a handler succeeds."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
 
 class RunnableHandler(Runnable):
-    """A handler; what it returns is not kept."""
+    """An event handler that a worker can run. The handler's return value is not stored."""
 
     def __init__(self, path: str) -> None:
         handler, self.func = find_handler(path)
@@ -31,12 +31,12 @@ class RunnableHandler(Runnable):
         )
 
     def open(self, call: Call, worker: str) -> None:
-        """Make the event."""
+        """Build the `Event` that is passed to the handler."""
         call.subject = event_of(call.delivery)
         call.args = (call.subject,)
 
     def enter(self, call: Call) -> None:
-        """Let what the handler publishes know what led to it."""
+        """Set the current event, so that events published by the handler inherit its correlation id."""
         current.set(call.subject)
 
     def succeeds(self, call: Call, value: Any) -> None:
@@ -46,20 +46,20 @@ class RunnableHandler(Runnable):
         )
 
     async def asucceeds(self, call: Call, value: Any) -> None:
-        """Send `event_processed`; what listens may use the database."""
+        """Send `event_processed` with `asend_robust()`, so that synchronous receivers can use the database."""
         await signals.event_processed.asend_robust(
             sender=type(self), delivery=call.delivery, seconds=time.monotonic() - call.began
         )
 
     def scrubbed(self, text: str, call: Call) -> str:
-        """Return it without the values of sensitive keys."""
+        """Return `text` with the values of the event's sensitive keys masked."""
         if call.subject is None:
             return text
         return without(text, secrets_in([call.subject.payload, dict(call.subject.headers)], self.policy.sensitive))
 
 
 def event_of(delivery: Delivery) -> Event:
-    """Return the event that a delivery is about, or raise InvalidPayload saying why it cannot be read."""
+    """Build the `Event` for a delivery, or raise InvalidPayload if the stored event cannot be decoded."""
     assert delivery.event is not None
     assert delivery.topic is not None
     body, headers = opened(delivery.payload)
@@ -74,11 +74,11 @@ def event_of(delivery: Delivery) -> Event:
 
 
 def opened(text: str) -> tuple[Any, Mapping[str, Any]]:
-    """Return payload and headers of a stored event, or raise InvalidPayload."""
+    """Decode a stored event into its payload and headers, or raise InvalidPayload."""
     match payload.decode_value(text):
         case {"payload": body, "headers": dict(headers)}:
             return body, headers
-    raise InvalidPayload('The stored event has not the shape {"payload": ..., "headers": {...}}.')
+    raise InvalidPayload('The stored event is malformed: expected the form {"payload": ..., "headers": {...}}.')
 
 
 loaders.handler = RunnableHandler

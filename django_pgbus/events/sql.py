@@ -1,16 +1,17 @@
 """
-The statements of the event bus, with the rows each locks.
+The SQL statements of the event bus. Each statement declares the tables whose rows it locks.
 
-Who waits for whom: publishing locks nothing and waits for nobody. Subscriptions are changed in the order of (handler,
-pattern), in short transactions of workers that start and of people.
+Publishing locks no rows and never waits for a row lock. Subscriptions are changed in short transactions, by starting
+workers and by operators. These lock rows in (handler, pattern) order, which prevents deadlocks.
 """
 
 from django_pgbus.postgres import Statement
 
-# Any number of events in one statement: an index finds the patterns whose literal beginning and end fit, the regular
-# expression decides. A handler gets one copy of an event, however many of its patterns match. An expression takes thirty
-# microseconds to compile, and a session keeps but a few: only one all of whose words the topic has is asked. In a CASE,
-# since a planner holds the expression for the cheaper question and would ask it first.
+# Publish any number of events in one statement. An index finds the patterns whose literal prefix and suffix fit the
+# topic, and each pattern's regular expression confirms the match. A handler gets one copy of an event, even if several of
+# its patterns match. Compiling a regular expression takes about 30 microseconds and a session caches only a few, so the
+# expression is evaluated only if the topic contains all literal words of the pattern. The CASE enforces that order,
+# because the planner assumes that the regular expression is the cheaper test.
 PUBLISH = Statement(
     sql="""
     WITH published AS MATERIALIZED (
@@ -80,7 +81,8 @@ PUBLISH = Statement(
 
 # --- subscriptions ------------------------------------------------------------------------------------
 
-# With `patience` nothing in this transaction waits longer for a lock.
+# Lock the subscriptions of these handlers. If `patience` is given, it sets `lock_timeout` for the rest of the
+# transaction.
 LOCK_SUBSCRIPTIONS = Statement(
     sql="""
     WITH patience AS MATERIALIZED (
@@ -96,7 +98,7 @@ LOCK_SUBSCRIPTIONS = Statement(
     locks=("subscriptions",),
 )
 
-# Patterns that the code of a handler does not have any more.
+# Delete the stored patterns that these handlers no longer declare.
 DROP_OTHERS = Statement(
     sql="""
     DELETE FROM pgbus_subscriptions AS subscription

@@ -1,8 +1,9 @@
 """
-Read-only numbers of the events, for people: admin, metrics and MCP all read these.
+Read-only statistics about events, for the admin, the metrics and the MCP tools.
 
-Copies are counted to `LIMIT` in each place, and say so beyond; each function asks a fixed number of times, whatever
-there is.
+A copy of an event is the job that delivers the event to one handler. Counting stops at `LIMIT` copies per table, and the
+returned `Count` shows whether there are more. Each function runs a fixed number of queries, regardless of the amount of
+data.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from django_pgbus.queues.stats import LIMIT, Count
 
 MOST_COPIES: Final = 50
 MOST_SUBSCRIPTIONS: Final = 200
-REACH: Final = 10_000  # among how many a text is looked for
+REACH: Final = 10_000  # a text search reads at most this many rows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
-    """How many copies of events are where; `processed` succeeded, were skipped or were discarded."""
+    """The number of event handler jobs in each state. `processed` covers succeeded, skipped and discarded jobs."""
 
     ready: Count
     running: Count
@@ -36,16 +37,18 @@ class Counts:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Copy:
     """
-    One handler's copy of an event, with what it takes to say how it stands; the handler's path stands in `task`.
+    The job that delivers an event to one handler, with the fields needed to show its status.
 
-    `place` is `line`, `delayed`, `dead` or `done`; what belongs to another place is empty. `reason` says why it is
-    delayed, why it died, or how it ended; `ended_at` when.
+    task: the handler's dotted path.
+    place: "line" (ready or running), "delayed", "dead" or "done". Fields that do not apply to that state are empty.
+    reason: why the job is delayed, why it became a dead letter, or the outcome of a finished job.
+    ended_at: when the job finished or became a dead letter.
     """
 
     place: str
     id: int
     event_id: UUID
-    topic: str | None  # of a row that was written past us
+    topic: str | None  # None only if the row was not written by `publish()`
     task: str
     queue: str
     attempts: int
@@ -62,7 +65,7 @@ class Copy:
 
     @property
     def state(self) -> str:
-        """Return in one word how it stands, as of any job."""
+        """Return the job's state as one word, using the same state names as for other jobs."""
         match self.place:
             case "line":
                 return "ready" if self.leased_until is None else "running"
@@ -73,7 +76,7 @@ class Copy:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SubscriptionStats:
-    """One pattern of one handler."""
+    """A handler's subscription to one topic pattern."""
 
     pattern: str
     handler: str
@@ -85,9 +88,9 @@ class SubscriptionStats:
 
 
 def counts() -> Counts:
-    """Return how many copies of events are where."""
+    """Return the number of event handler jobs in each state."""
     row = stats_sql.COUNTS.row(limit=LIMIT)
-    more = row.in_line > LIMIT  # and whoever runs may stand among those that were not looked at
+    more = row.in_line > LIMIT  # then both counts are lower bounds, since the unread rows may include running jobs
     return Counts(
         ready=Count(min(row.ready, LIMIT), more),
         running=Count(min(row.running, LIMIT), more),
@@ -98,33 +101,37 @@ def counts() -> Counts:
 
 
 def pending(text: str = "", most: int = MOST_COPIES) -> list[Copy]:
-    """Return the copies that are not handled yet, what was published first first; `text` is part of topic or handler."""
+    """Return the unfinished handler jobs whose topic or handler path contains `text`, oldest event first."""
     return [Copy(**row._asdict()) for row in stats_sql.PENDING.rows(text=text.lower(), reach=REACH, most=most)]
 
 
 def dead(text: str = "", most: int = MOST_COPIES) -> list[Copy]:
-    """Return the copies that gave up, the newest events first."""
+    """Return the dead-lettered handler jobs whose topic or handler path contains `text`, newest event first."""
     return [Copy(**row._asdict()) for row in stats_sql.DEAD.rows(text=text.lower(), reach=REACH, most=most)]
 
 
 def processed(text: str = "", most: int = MOST_COPIES) -> list[Copy]:
-    """Return the copies that are done, the newest events first."""
+    """Return the archived handler jobs whose topic or handler path contains `text`, newest event first."""
     return [Copy(**row._asdict()) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=REACH, most=most)]
 
 
 def copies(event: UUID, most: int = MOST_COPIES) -> list[Copy]:
-    """Return the copies of one event, wherever they are, by id."""
+    """Return the handler jobs of one event in any state, ordered by job id."""
     return [Copy(**row._asdict()) for row in stats_sql.COPIES.rows(event=event, most=most)]
 
 
 def subscriptions(text: str = "", most: int = MOST_SUBSCRIPTIONS) -> list[SubscriptionStats]:
-    """Return the first subscriptions by handler; `text` is part of a pattern or handler, or a topic they match."""
+    """
+    Return up to `most` subscriptions, ordered by handler path.
+
+    `text` selects the subscriptions whose pattern or handler path contains it, or whose pattern matches it as a topic.
+    """
     rows = stats_sql.SUBSCRIPTIONS.rows(text=text, reach=REACH, most=most)
     return [SubscriptionStats(**row._asdict()) for row in rows]
 
 
 def handled(topics: Iterable[str]) -> set[str]:
-    """Return those of these topics that some handler has subscribed to by now."""
+    """Return the given topics that currently match at least one subscription."""
     asked = list(topics)
     found = [lookups(topic) for topic in asked]
     rows = stats_sql.HANDLED.tuples(
@@ -136,5 +143,5 @@ def handled(topics: Iterable[str]) -> set[str]:
 
 
 def _count(number: int) -> Count:
-    """Return a count of rows of which one more than `LIMIT` were looked for."""
+    """Turn a row count that stopped at `LIMIT` + 1 into a `Count` that shows whether there are more rows."""
     return Count(min(number, LIMIT), number > LIMIT)

@@ -1,15 +1,16 @@
 """
-The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows.
+The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Copies of events are found by the index (event_id, id) of each table they can be in, which holds nothing else, however many
-tasks stand there; most ids of events tell the time, so its order is that of publishing. A text is looked for among the
-first `reach` of them. One event's copies are asked for with BETWEEN, so that no index but theirs gives their order
-(`batches/stats_sql.py`).
+Handler jobs are found through the partial (event_id, id) index of each job table, so other jobs do not slow the search.
+Generated event ids are time-ordered, so the index order is normally the publishing order. A text search covers only the
+first `reach` rows. The jobs of one event are selected with BETWEEN, so that only this index can provide the sort order
+(see `batches/stats_sql.py`).
 """
 
 from django_pgbus.postgres import Statement
 
-# What runs was published before most of what waits, so it stands among the first.
+# Count the handler jobs in each state. Running jobs usually belong to the oldest events, so they are among the first rows
+# read.
 COUNTS = Statement(
     sql="""
     SELECT line.number - line.running AS ready,
@@ -58,7 +59,7 @@ COUNTS = Statement(
     """
 )
 
-# What was published first stands first: it should have been handled by now.
+# List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
 PENDING = Statement(
     sql="""
     SELECT copy.place, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts, copy.suspect,
@@ -150,7 +151,8 @@ PROCESSED = Statement(
     """
 )
 
-# One snapshot sees a copy in exactly one place, or in none.
+# List the handler jobs of one event. The statement uses a single snapshot, so a job that is moving between tables appears
+# exactly once.
 COPIES = Statement(
     sql="""
     SELECT copy.place, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts, copy.suspect,
@@ -206,8 +208,8 @@ COPIES = Statement(
     """
 )
 
-# By a part of pattern or handler, or by a topic: then those that would get it. Only an expression all of whose words the
-# topic has is asked, as when publishing (`sql.PUBLISH`).
+# Find the subscriptions whose pattern or handler path contains `text`, or whose pattern matches `text` as a topic. As in
+# `sql.PUBLISH`, the regular expression is evaluated only if the topic contains all literal words of the pattern.
 SUBSCRIPTIONS = Statement(
     sql="""
     SELECT known.pattern, known.handler, known.queue, known.priority, known.idempotent, known.created_at,
@@ -231,7 +233,7 @@ SUBSCRIPTIONS = Statement(
     """
 )
 
-# Those of these topics that some handler gets by now; found as a publish finds them.
+# Return the given topics that currently match a subscription. The matching is the same as in `sql.PUBLISH`.
 HANDLED = Statement(
     sql="""
     SELECT topic.name

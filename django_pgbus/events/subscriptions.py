@@ -1,4 +1,4 @@
-"""The subscriptions table: written from the code when workers start and after `migrate`, read by every publish."""
+"""Maintain the subscriptions table, which `publish()` reads. It is written when a worker starts and after `migrate`."""
 
 from __future__ import annotations
 
@@ -21,12 +21,15 @@ PATIENCE: Final = "250ms"
 
 def declare(declared: Iterable[Handler] | None = None, *, patience: str | None = None) -> int:
     """
-    Write the subscriptions of handlers (None: all that this process has loaded) and return how many there are.
+    Store the subscriptions of the given handlers (by default, all loaded handlers) and return their number.
 
-    A handler's patterns replace those that were stored of it; those of handlers that are not given stay as they are:
-    they may belong to another deployable. Of all, those that are here under another name now are removed: else they would
-    get each event twice. `patience` is how long to wait for whoever has a subscription locked (PostgreSQL's `lock_timeout`,
-    whose error it is then). Locks: subscriptions.
+    Each handler's patterns replace its stored patterns. Subscriptions of other handlers are kept, because they may belong
+    to another service that shares the database. When all loaded handlers are declared, subscriptions under the old path
+    of a renamed handler are removed, since the handler would otherwise receive each event twice.
+
+    `patience` sets PostgreSQL's `lock_timeout`. If a subscription stays locked for longer, the database error is raised.
+
+    Locks: subscriptions.
     """
     chosen = {handler.path: handler for handler in (handlers.values() if declared is None else declared)}
     rows = [(path, pattern, chosen[path]) for path in sorted(chosen) for pattern in sorted(chosen[path].patterns)]
@@ -37,8 +40,8 @@ def declare(declared: Iterable[Handler] | None = None, *, patience: str | None =
 
     def transition() -> None:
         with transaction.atomic(using=database()):
-            renamed_ones = [] if declared is not None else _with_another_name()
-            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *renamed_ones], patience=patience)
+            old_paths = [] if declared is not None else _with_another_name()
+            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], patience=patience)
             sql.DROP_OTHERS.count(handlers=paths, patterns=[pattern.text for pattern in patterns])
             sql.DECLARE.count(
                 patterns=[pattern.text for pattern in patterns],
@@ -50,7 +53,7 @@ def declare(declared: Iterable[Handler] | None = None, *, patience: str | None =
                 suffixes=[pattern.suffix for pattern in patterns],
                 regexes=[pattern.regex for pattern in patterns],
             )
-            for path in renamed_ones:
+            for path in old_paths:
                 sql.UNBIND.tuples(handler=path, pattern=None)
 
     retrying(transition)
@@ -60,9 +63,11 @@ def declare(declared: Iterable[Handler] | None = None, *, patience: str | None =
 
 def declare_at_start() -> int:
     """
-    Write the subscriptions of all that this process has loaded, and return how many there are.
+    Store the subscriptions of all loaded handlers when a worker starts, and return their number.
 
-    For a worker, which has other work to do than to wait for whoever has one of them locked. Locks: subscriptions.
+    This uses a short lock timeout, so that a locked subscription does not hold up the worker.
+
+    Locks: subscriptions.
     """
     return declare(patience=PATIENCE)
 
@@ -72,7 +77,7 @@ def _with_another_name() -> list[str]:
 
 
 def _has_another_name(path: str) -> bool:
-    """Return whether a module that is loaded has, under this path, a handler that was declared under another."""
+    """Return whether `path`, in an already imported module, is an alias of a handler declared under another path."""
     names = path.split(".")
     for cut in range(len(names) - 1, 0, -1):
         if (found := sys.modules.get(".".join(names[:cut]))) is not None:
@@ -84,18 +89,20 @@ def _has_another_name(path: str) -> bool:
 
 def unknown(paths: Iterable[str]) -> list[str]:
     """
-    Return those of these handlers that this code does not have: they may belong to another deployable, or be gone.
+    Return the handler paths that this process cannot load. This imports the handlers' modules.
 
-    Imports their modules.
+    Such a handler was either removed or belongs to another service that shares the database.
     """
     return [path for path in sorted(set(paths)) if handler_at(path) is None]
 
 
 def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
     """
-    Remove the subscription of a handler to one pattern, or all of them, and return the patterns.
+    Remove a handler's subscription to one pattern (by default, to all patterns), and return the removed patterns.
 
-    What was published before still comes to it. A worker whose code has the handler subscribes it again when it starts.
+    The handler still receives events that were already published. If the handler is still in the code, the next worker
+    that starts subscribes it again.
+
     Locks: subscriptions.
     """
     removed = sorted(found for (found,) in retrying(lambda: sql.UNBIND.tuples(handler=handler, pattern=pattern)))
@@ -105,5 +112,5 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
 
 
 def stored() -> list[Any]:
-    """Return the subscriptions by handler and pattern, ten thousand at most."""
+    """Return up to 10,000 stored subscriptions, ordered by handler and pattern."""
     return sql.SUBSCRIPTIONS.rows(limit=MOST)

@@ -1,11 +1,11 @@
 """
-Topics and the patterns that match them, as AMQP's topic exchange has them.
+Validate topics and match them against patterns, following the rules of an AMQP topic exchange.
 
-A topic is words joined by dots. In a pattern `*` stands for one word and `#` for any number, none included: `orders.#`
-matches `orders` and `orders.created.eu`, `*.created` matches `orders.created`.
+A topic consists of words joined by dots. In a pattern, `*` matches exactly one word and `#` matches zero or more words.
+For example, `orders.#` matches `orders` and `orders.created.eu`, and `*.created` matches `orders.created`.
 
-A pattern is compiled once, when it is declared: into the literal words before its first wildcard and after its last
-one, by which an index finds it, and a regular expression for PostgreSQL, which decides.
+A pattern is compiled once, when it is declared. The literal words before its first wildcard (the prefix) and after its
+last wildcard (the suffix) are used for an index lookup. PostgreSQL then confirms the match with a regular expression.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from django_pgbus.exceptions import InvalidTopic
 MAX_LENGTH: Final = 255
 ONE, ANY = "*", "#"
 _WORD: Final = re.compile(r"[A-Za-z0-9_-]+")
-_ALLOWED: Final = "letters A to Z, digits, '-' and '_', joined by single dots"
+_ALLOWED: Final = "ASCII letters, digits, '-' and '_'"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pattern:
-    """A compiled pattern; `regex` is matched against the topic with a dot before it."""
+    """A compiled topic pattern. `regex` is matched against the topic with a leading dot added."""
 
     text: str
     prefix: str
@@ -36,19 +36,19 @@ class Pattern:
 
 
 def check_topic(topic: object) -> str:
-    """Return the topic, or raise InvalidTopic saying what is wrong with it."""
+    """Return the topic as a plain string, or raise InvalidTopic if it is not valid."""
     if not isinstance(topic, str):
-        raise InvalidTopic(f"A topic is a text, not a {type(topic).__name__}.")
-    text = str.__str__(topic)  # of a member of an enum, its value
+        raise InvalidTopic(f"topic must be a string, got {type(topic).__name__}.")
+    text = str.__str__(topic)  # for a string enum member, this gives the value
     if problem := _problem(text):
         raise InvalidTopic(f"The topic {_shown(text)} {problem}.")
     return text
 
 
 def compiled(pattern: object) -> Pattern:
-    """Return the compiled pattern, or raise InvalidTopic saying what is wrong with it."""
+    """Return the compiled pattern, or raise InvalidTopic if the pattern is not valid."""
     if not isinstance(pattern, str):
-        raise InvalidTopic(f"A pattern of topics is a text, not a {type(pattern).__name__}.")
+        raise InvalidTopic(f"A topic pattern must be a string, got {type(pattern).__name__}.")
     return _compiled(str.__str__(pattern))
 
 
@@ -56,7 +56,9 @@ def compiled(pattern: object) -> Pattern:
 def _compiled(pattern: str) -> Pattern:
     words = pattern.split(".")
     if problem := _problem(".".join("x" if word in {ONE, ANY} else word for word in words), pattern):
-        raise InvalidTopic(f"The pattern {_shown(pattern)} {problem}. Whole words may be '*' (one word) or '#' (any).")
+        raise InvalidTopic(
+            f"The pattern {_shown(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
+        )
     words = [word for nth, word in enumerate(words) if not (nth and word == ANY == words[nth - 1])]
     wild = [nth for nth, word in enumerate(words) if word in {ONE, ANY}]
     first, last = (wild[0], wild[-1]) if wild else (len(words), -1)
@@ -70,13 +72,13 @@ def _compiled(pattern: str) -> Pattern:
 
 def matches(pattern: str, topic: str) -> bool:
     """
-    Return whether a pattern matches a topic, in time that grows with the product of their lengths.
+    Return whether a pattern matches a topic. Raise InvalidTopic if either is not valid.
 
-    Raises InvalidTopic.
+    The running time is proportional to the length of the pattern times the length of the topic.
     """
     compiled(pattern)
     words = check_topic(topic).split(".")
-    reached = [True] + [False] * len(words)  # whether the parts so far can have used up that many words
+    reached = [True] + [False] * len(words)  # reached[n]: the pattern so far can match the first n words
     for part in pattern.split("."):
         if part == ANY:
             reached = list(accumulate(reached, operator.or_))
@@ -90,9 +92,9 @@ def matches(pattern: str, topic: str) -> bool:
 @lru_cache(maxsize=4096)
 def lookups(topic: str) -> tuple[str, str]:
     """
-    Return by which prefixes and by which suffixes the patterns are found that may match, each list joined by spaces.
+    Return all prefixes and all suffixes of a topic, for the index lookup of patterns that might match.
 
-    Both begin with the empty one.
+    Each list is joined by spaces and starts with the empty string.
     """
     words = topic.split(".")
     prefixes = [".".join(words[:count]) for count in range(len(words) + 1)]
@@ -101,7 +103,7 @@ def lookups(topic: str) -> tuple[str, str]:
 
 
 def _part(word: str) -> str:
-    # Not capturing: PostgreSQL then needs no more than its automaton.
+    # Without capturing groups, PostgreSQL can match with its faster DFA engine alone.
     return {ONE: r"\.[^.]+", ANY: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
 
@@ -117,9 +119,9 @@ def _problem(text: str, whole: str | None = None) -> str | None:
 def _wrong_word(text: str) -> str | None:
     words = text.split(".")
     if "" in words:
-        return "has an empty word: a dot at its beginning or end, or two in a row"
+        return "has an empty word (it starts or ends with a dot, or has two dots in a row)"
     if wrong := next((word for word in words if not _WORD.fullmatch(word)), None):
-        return f"has the word {_shown(wrong)}; a topic has {_ALLOWED}"
+        return f"contains the invalid word {_shown(wrong)}. Words may contain only {_ALLOWED}"
     return None
 
 

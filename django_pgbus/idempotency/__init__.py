@@ -1,12 +1,16 @@
 """
-At most one run of a handler for one event, however often the event arrives.
+Idempotent event handlers: a handler completes at most once per event, even if the event arrives several times.
 
-A claim is a row for one (event, handler), written when a delivery is picked up and completed in the transaction that
-archives it. While it is pending it names its holder, a delivery of a message, and carries a lease of its own, written by the
-same beat that renews the message. A claim is silent when its lease has lapsed and its holder is under none: then
-it is taken over, in one guarded UPDATE, after the holder was fenced out. So a crash loses nothing, and a handler that only
-runs long is left alone.
+Before a worker runs such a handler, it writes a claim: a row for the pair (event, handler). The transaction that archives
+the job marks the claim as completed. Until then the claim is pending. A pending claim names its holder (a job id and a
+delivery number) and has a lease, which the heartbeat renews together with the job's lease.
 
-A delivery that meets a claim is skipped only if another message does the work, or has done it; the only copy of an
-event is never skipped, it waits. What was skipped, and what met no handler, is counted by inserted rows.
+When the leases of both the claim and its holder have expired, another delivery may take over the claim with one
+conditional UPDATE. The old run is invalidated first, so it can no longer record a result. A crash therefore loses no
+event, and a handler that is merely slow keeps its claim.
+
+A job that finds an existing claim is skipped only if another job has handled the event or will handle it. The only job
+for an event and handler is never skipped. It waits for the claim instead.
+
+Skipped jobs, and events that matched no handler, are counted by inserting rows into `pgbus_event_counts`.
 """

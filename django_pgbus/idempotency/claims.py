@@ -1,4 +1,4 @@
-"""The verbs of the claims: thin names over `sql.py`, for the transitions in `tasks/`."""
+"""Take, renew, complete and release idempotency claims. `tasks.lifecycle` calls these wrappers around `sql.py`."""
 
 from __future__ import annotations
 
@@ -17,17 +17,21 @@ from django_pgbus.queues.message import Delivery, token_arrays
 
 Key = tuple[UUID, str]  # event, handler
 
-REMEMBERED: Final = 10_000  # completed claims
-REMEMBERED_FOR: Final = 300.0  # seconds
+REMEMBERED: Final = 10_000
+REMEMBERED_FOR: Final = 300.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
     """
-    What is known of a claim: its holder, its age and how much longer it is live for certain (seconds).
+    The state of one handler's claim on one event.
 
-    `silent`: nobody works under it. `has_message`: the message of its holder is there, and so runs or will run; not one that
-    is to be discarded, which may never be done.
+    message, delivery: the id and the delivery number of the job that holds the claim.
+    age: seconds since the claim was completed or, if it is pending, since it was taken.
+    remaining: seconds for which the claim is certain to stay valid.
+    silent: True if the claim is pending and the leases of both the claim and its job have expired.
+    has_message: True if the holding job is running or will run. False if the job is gone or an operator asked to discard
+        it, because it may then never handle the event.
     """
 
     event: UUID
@@ -42,16 +46,16 @@ class Claim:
 
     @property
     def key(self) -> Key:
-        """Return what it is a claim on."""
+        """Return the (event id, handler path) pair that identifies the claim."""
         return self.event, self.handler
 
 
 class Completed:
     """
-    Claims that are known to be completed, for a while: a saving, never a promise.
+    An in-memory cache of recently completed claims. It saves queries, and correctness does not depend on it.
 
-    What is pending is never remembered: it may be released or taken over at any moment. An entry only answers for
-    deliveries that were claimed from the same server, because a failover can undo a completion.
+    Pending claims are never cached, because they can be released or taken over at any time. An entry applies only to jobs
+    that were claimed from the same PostgreSQL server, because a failover can undo a completion.
     """
 
     def __init__(self) -> None:
@@ -59,7 +63,7 @@ class Completed:
         self._until: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
 
     def add(self, deliveries: Iterable[Delivery]) -> None:
-        """Remember that the claims on the events of these deliveries are completed and committed."""
+        """Cache the claims of these deliveries as completed. Call this only after the completion is committed."""
         until = time.monotonic() + REMEMBERED_FOR
         with self._lock:
             for delivery in deliveries:
@@ -76,7 +80,7 @@ class Completed:
         return len(self._until)
 
     def clear(self) -> None:
-        """Forget everything."""
+        """Empty the cache."""
         with self._lock:
             self._until.clear()
 
@@ -85,13 +89,13 @@ completed: Final = Completed()
 
 
 def key_of(delivery: Delivery) -> Key:
-    """Return what the delivery of an event has to claim."""
+    """Return the (event id, handler path) pair that this delivery must claim."""
     assert delivery.event is not None
     return delivery.event, delivery.task
 
 
 def look(keys: Iterable[Key]) -> dict[Key, Claim]:
-    """Return the claims that are there among these, without a lock."""
+    """Return the existing claims for these (event id, handler path) pairs. Takes no lock."""
     if not (wanted := sorted(set(keys))):
         return {}
     rows = sql.LOOK.tuples(
@@ -104,9 +108,11 @@ def look(keys: Iterable[Key]) -> dict[Key, Claim]:
 
 def take(deliveries: Sequence[Delivery]) -> set[int]:
     """
-    Claim for deliveries about to run and return the messages that have theirs; one silent claim is taken over once.
+    Take claims for handlers that are about to run, and return the ids of the jobs that got their claim.
 
-    Of several that want the same the first gets it. Locks: processed_events.
+    An expired claim is taken over by only one job. If several of the jobs request the same claim, the first gets it.
+
+    Locks: processed_events.
     """
     if not deliveries:
         return set()
@@ -115,7 +121,7 @@ def take(deliveries: Sequence[Delivery]) -> set[int]:
 
 def complete(deliveries: Sequence[Delivery]) -> set[int]:
     """
-    Stamp the claims of these deliveries as completed, and return the messages whose claim was theirs.
+    Mark the claims of these deliveries as completed, and return the ids of the jobs that still held their claim.
 
     Locks: processed_events.
     """
@@ -124,18 +130,22 @@ def complete(deliveries: Sequence[Delivery]) -> set[int]:
 
 def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
     """
-    Give the pending claims of these (message, delivery) back, and return the messages that had one.
+    Delete the pending claims of these (job id, delivery number) pairs, and return the ids of the jobs that had one.
 
-    Never another delivery's, and never what is completed. Locks: processed_events.
+    Completed claims and the claims of other deliveries are left unchanged.
+
+    Locks: processed_events.
     """
     return {id for (id,) in sql.RELEASE.tuples(**_pairs(pairs))} if pairs else set()
 
 
 def stamp(deliveries: Sequence[Delivery]) -> None:
     """
-    Renew the claims of deliveries whose message was just renewed, while they run. Locks: processed_events (skipping).
+    Renew the claims of running handlers whose job leases the heartbeat has just renewed.
 
-    What has ended is left alone: a beat never arms again what is about to be settled.
+    Handlers that have already returned are skipped, because their claims are about to be completed or released.
+
+    Locks: processed_events (SKIP LOCKED).
     """
     if running := [d for d in deliveries if d.event is not None and not d.ended]:
         sql.STAMP.count(**token_arrays(running), lease=_lease())
@@ -145,7 +155,7 @@ heartbeat.on_renewed.append(stamp)
 
 
 def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:
-    """Count (reason, handler) of deliveries that were skipped. Locks: none."""
+    """Record skipped deliveries, given as (reason, handler path) pairs, in the event counts. Locks: none."""
     if rows := list(skipped):
         sql.COUNT_SKIPPED.count(reasons=[reason for reason, _ in rows], handlers=[handler for _, handler in rows])
 

@@ -1,4 +1,4 @@
-"""The tables of claims and counts; their promise stands in `idempotency/__init__.py`."""
+"""The models for idempotency claims and event counts. The docstring of `django_pgbus.idempotency` explains claims."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class ProcessedEvent(models.Model):
-    """A claim of one handler on one event: pending while its holder runs, then completed."""
+    """An idempotent handler's claim on one event. The claim is pending while the handler runs, and completed afterwards."""
 
     pk = models.CompositePrimaryKey("event_id", "handler")
     event_id = models.UUIDField(_("event"))
@@ -18,7 +18,7 @@ class ProcessedEvent(models.Model):
     message_id = models.BigIntegerField(_("held by"))
     delivery = models.IntegerField(_("delivery"))
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
-    # Stamped by every beat of the holder while it runs, together with its lease.
+    # While the handler runs, every heartbeat updates this timestamp and `leased_until`.
     processed_at = models.DateTimeField(_("last sign of life"), db_default=ClockTimestamp())
     leased_until = models.DateTimeField(_("leased until"), null=True)
     completed_at = models.DateTimeField(_("completed at"), null=True)
@@ -28,7 +28,7 @@ class ProcessedEvent(models.Model):
         verbose_name = _("claim")
         verbose_name_plural = _("claims")
         default_permissions = ("view",)
-        # The beat changes no indexed column.
+        # The columns that the heartbeat updates are not indexed, which keeps those updates cheap.
         indexes = [
             models.Index(
                 fields=["message_id"], name="pgbus_processed_events_pending", condition=Q(completed_at__isnull=True)
@@ -43,7 +43,7 @@ class ProcessedEvent(models.Model):
 
 
 class EventCount(models.Model):
-    """Deliveries that were skipped and events that met no handler: rows of one kind are summed by a sweep."""
+    """A count of skipped event deliveries, or of events that matched no handler. A sweep merges rows of the same kind."""
 
     class Status(models.TextChoices):
         SKIPPED = "skipped", _("skipped")
@@ -52,7 +52,7 @@ class EventCount(models.Model):
     id = models.BigAutoField(primary_key=True)
     status = models.CharField(_("status"), max_length=20, choices=Status)
     reason = models.CharField(_("reason"), max_length=20, db_default="")
-    # The handler of what was skipped, the topic of what met none.
+    # The handler path for skipped deliveries, or the topic for events that matched no handler.
     name = models.TextField(_("name"))
     amount = models.BigIntegerField(_("count"), db_default=1)
     last_at = models.DateTimeField(_("last seen"), db_default=ClockTimestamp())

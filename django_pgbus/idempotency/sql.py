@@ -1,19 +1,19 @@
 """
-The statements of the claims, with the rows each locks.
+The SQL statements of idempotency claims. Each statement declares the tables whose rows it locks.
 
-Who waits for whom: taking a claim waits for an open transaction that takes, completes or releases the same one, since
-only its end tells which; a worker waits there for a tenth of a second at most (the patience of a pick-up). All lock in the
-order of (event, handler). The beat and the sweeps skip what is locked.
+Taking a claim waits for any open transaction that is taking, completing or releasing the same claim, because the result
+depends on whether that transaction commits. A worker limits this wait to 0.1 seconds with `lock_timeout`. Claims are
+locked in (event, handler) order, which prevents deadlocks. The heartbeat and the sweeps skip locked rows.
 
-`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
+`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """
 
 from django_pgbus.postgres import Statement
 
-# What is known of these claims, without a lock. The holder is under a lease while its message is claimed under that very
-# delivery, and none counts as lapsed in the time of one lease after a restart of PostgreSQL. `remaining` is how long the
-# claim is certain to be live yet. OFFSET 0: each is looked up by its key, also by a plan that was made while there was none
-# and is kept while they become many.
+# Read claims without locking them. A claim's holder has a lease only while its job is claimed under the same delivery
+# number. No lease counts as expired during the first lease period after PostgreSQL starts. `remaining` is the number of
+# seconds for which the claim is certain to stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was
+# made while the table was empty.
 LOOK = Statement(
     sql="""
     SELECT claim.event_id,
@@ -55,10 +55,11 @@ LOOK = Statement(
     """
 )
 
-# One row per claim: the second of a batch would change the row of the first. A claim that is there is taken over in this
-# one UPDATE if it is pending and its holder has fallen silent: of two takers the second waits for the first, and
-# then finds the lease of the first. The holder's message is looked at as of the start of this statement, which errs on the
-# safe side: a lapsed lease is never renewed, and a holder that was not fenced out before keeps its claim.
+# Take claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT cannot
+# change a row twice in one statement. An existing claim is taken over if it is pending and has expired. If two workers
+# try this at once, the second waits for the first and then sees the new lease. The holder's job is read from the
+# statement's snapshot, which is safe: an expired lease is never renewed, and a holder whose job lease was not cleared
+# beforehand keeps its claim.
 TAKE = Statement(
     sql="""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, leased_until)
@@ -91,7 +92,7 @@ TAKE = Statement(
     locks=("processed_events",),
 )
 
-# By the beat that has just renewed the messages: only while they run, only what is not completed.
+# Renew the pending claims of running handlers. The heartbeat runs this right after it renews the job leases.
 STAMP = Statement(
     sql="""
     WITH mine AS (
@@ -101,7 +102,7 @@ STAMP = Statement(
         JOIN pgbus_processed_events AS claim ON claim.message_id = held.id AND claim.delivery = held.delivery
         WHERE claim.message_id = ANY (%(ids)s::bigint[])
           AND claim.completed_at IS NULL
-          -- The server may have changed since the message was renewed, and have issued its id and number again.
+          -- A failover since the job was renewed may have reissued the same job id and delivery number.
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_messages AS message
@@ -122,7 +123,8 @@ STAMP = Statement(
     locks=("processed_events",),
 )
 
-# A claim that is not there was deleted by hand: the run counts all the same. One that is another delivery's is left alone.
+# Mark claims as completed. A claim that was deleted manually is inserted again, so that the run still counts. A claim
+# that another delivery holds is left unchanged.
 COMPLETE = Statement(
     sql="""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, completed_at)
@@ -142,8 +144,9 @@ COMPLETE = Statement(
     locks=("processed_events",),
 )
 
-# Ordered by what no index has, and yet in the order of the others: a session that must not sort would read the claims of
-# a week by their key.
+# Delete the pending claims of deliveries that ended without handling their event. ORDER BY gives the same lock order as
+# in the other statements, but uses an expression that matches no index. Otherwise a session with sorting disabled would
+# scan every stored claim in primary key order.
 RELEASE = Statement(
     sql="""
     WITH mine AS (
@@ -176,7 +179,7 @@ COUNT_SKIPPED = Statement(
     """
 )
 
-# One row for many of the same kind, of which there is more than one.
+# Merge the count rows that have the same status, reason and name into one row.
 SUM_COUNTS = Statement(
     sql="""
     WITH repeated AS (
@@ -213,9 +216,9 @@ SUM_COUNTS = Statement(
 
 # --- retention ----------------------------------------------------------------------------------------
 
-# Never while it is pending, nor while a copy of its event may still come to its handler: it would run again.
-# OFFSET 0 lets the copies be looked for claim by claim, the oldest first, until there are enough: a planner that made joins
-# of it would read the line and all claims.
+# Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
+# the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
+# reaches the limit. With joins it would read all jobs and all claims.
 PURGE_CLAIMS = Statement(
     sql="""
     WITH old AS (
@@ -255,8 +258,9 @@ PURGE_CLAIMS = Statement(
     locks=("processed_events",),
 )
 
-# Pending, and its holder is nowhere: a message was deleted by hand, or discarded after its run had been handed back while it
-# was alive. Whoever got the event would take such a claim over, so nothing depends on it.
+# Delete old pending claims whose job no longer exists. This happens if the job was deleted manually, or was requeued
+# during its run and then discarded. Deleting is safe, because any new delivery of the event would take over such a claim
+# anyway.
 PURGE_DESERTED = Statement(
     sql="""
     WITH deserted AS (

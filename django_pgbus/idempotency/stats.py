@@ -1,7 +1,8 @@
 """
-Read-only numbers of the claims and of what was counted, for people: admin, metrics and MCP all read these.
+Read-only statistics about idempotency claims and event counts, for the admin, the metrics and the MCP tools.
 
-Rows are counted to `LIMIT`, and say so beyond; each function asks a fixed number of times, whatever there is.
+Counting stops at `LIMIT` rows, and the returned `Count` shows whether there are more. Each function runs a fixed number
+of queries, regardless of the amount of data.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from django_pgbus.queues.stats import LIMIT, Count
 
 MOST_CLAIMS: Final = 50
 MOST_TOPICS: Final = 50
-REACH: Final = 10_000  # among how many a text is looked for
+REACH: Final = 10_000  # a text search reads at most this many rows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
-    """How many claims there are: of runs that beat, of such that fell silent, and of what is completed."""
+    """The number of claims in each state. `running` claims have a valid lease, and `silent` claims have an expired one."""
 
     running: Count
     silent: Count
@@ -32,9 +33,9 @@ class Counts:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClaimStats:
     """
-    One handler's claim on one event; `message_id` holds it, or did when it was completed.
+    One handler's claim on one event. `message_id` is the job that holds the claim or that completed it.
 
-    Of one that is pending `leased_until` says until when its holder certainly works, or since when it is `silent`.
+    For a pending claim, `leased_until` is the end of the lease, and `silent` is True if that lease has expired.
     """
 
     event_id: UUID
@@ -50,7 +51,7 @@ class ClaimStats:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Skipped:
-    """How many deliveries were skipped for one reason, and when last."""
+    """The number of event deliveries that were skipped for one reason, and the time of the latest one."""
 
     reason: str
     number: Count
@@ -59,7 +60,7 @@ class Skipped:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unrouted:
-    """How many events of one topic met no handler, and when last."""
+    """The number of events with one topic that matched no handler, and the time of the latest one."""
 
     topic: str
     number: Count
@@ -67,7 +68,7 @@ class Unrouted:
 
 
 def counts() -> Counts:
-    """Return how many claims there are."""
+    """Return the number of claims in each state."""
     row = stats_sql.COUNTS.row(limit=LIMIT, lease=_lease())
     more = row.pending > LIMIT
     return Counts(
@@ -78,17 +79,17 @@ def counts() -> Counts:
 
 
 def claims(text: str = "", most: int = MOST_CLAIMS) -> list[ClaimStats]:
-    """Return the pending claims, then those completed last; `text` is part of the handler."""
+    """Return the pending claims, then the most recently completed ones, whose handler path contains `text`."""
     return _claims(stats_sql.CLAIMS.rows(text=text.lower(), reach=REACH, most=most, lease=_lease()))
 
 
 def claims_of(event: UUID, most: int = MOST_CLAIMS) -> list[ClaimStats]:
-    """Return the claims on one event, by handler."""
+    """Return the claims on one event, ordered by handler path."""
     return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease()))
 
 
 def skipped() -> list[Skipped]:
-    """Return how many deliveries were skipped, for each reason."""
+    """Return the number of skipped event deliveries for each reason."""
     return [
         Skipped(reason=row.reason, number=Count(row.amount, row.rows > LIMIT), last_at=row.last_at)
         for row in stats_sql.SKIPPED.rows(limit=LIMIT)
@@ -96,7 +97,7 @@ def skipped() -> list[Skipped]:
 
 
 def unrouted(text: str = "", most: int = MOST_TOPICS) -> list[Unrouted]:
-    """Return the topics that met no handler, what was seen last first; `text` is part of the topic."""
+    """Return the topics that matched no handler and contain `text`, most recently published first."""
     return [
         Unrouted(topic=row.topic, number=Count(row.amount, row.rows > LIMIT), last_at=row.last_at)
         for row in stats_sql.UNROUTED.rows(text=text.lower(), limit=LIMIT, most=most)
@@ -104,7 +105,7 @@ def unrouted(text: str = "", most: int = MOST_TOPICS) -> list[Unrouted]:
 
 
 def unrouted_total() -> Count:
-    """Return how many events met no handler, of the topics that were seen within `ARCHIVE_RETENTION`."""
+    """Return how many events matched no handler. Only topics published within `ARCHIVE_RETENTION` are included."""
     row = stats_sql.UNROUTED_TOTAL.row(limit=LIMIT)
     return Count(row.amount, row.rows > LIMIT)
 

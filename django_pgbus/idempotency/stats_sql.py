@@ -1,8 +1,9 @@
-"""The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows."""
+"""The read-only statements behind `stats.py`. Each reads a bounded number of rows."""
 
 from django_pgbus.postgres import Statement
 
-# Silent as `sql.LOOK` has it.
+# Count the claims in each state. As in `sql.LOOK`, a claim is `silent` if its lease and its job's lease have both
+# expired.
 COUNTS = Statement(
     sql="""
     SELECT pending.number AS pending,
@@ -35,7 +36,8 @@ COUNTS = Statement(
     """
 )
 
-# What is pending first, then what was completed last. A text is looked for in the handlers of the first `reach` of each.
+# List the pending claims, then the most recently completed ones. The search for `text` in the handler path covers only
+# the first `reach` claims of each kind.
 CLAIMS = Statement(
     sql="""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,
@@ -108,7 +110,8 @@ OF_EVENT = Statement(
     """
 )
 
-# A sweep makes one row of many of a kind; until then the numbers of the first rows are a lower bound.
+# Count the skipped deliveries for each reason. If more than `limit` rows exist because the sweep has not merged them yet,
+# the result is a lower bound.
 SKIPPED = Statement(
     sql="""
     SELECT kind.reason, counted.amount, counted.rows, counted.last_at

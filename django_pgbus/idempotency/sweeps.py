@@ -1,4 +1,4 @@
-"""Retention of the claims and the sums of the counts, each bounded."""
+"""Periodic cleanup of idempotency claims and event counts. Each call handles a limited number of rows."""
 
 from __future__ import annotations
 
@@ -13,31 +13,33 @@ ROWS: Final = 10_000
 
 def purge_claims() -> int:
     """
-    Forget some claims completed before `IDEMPOTENCY_TTL` and return how many.
+    Delete claims that were completed more than `IDEMPOTENCY_TTL` ago, and return the number deleted.
 
-    Never one that is pending, nor one whose event may still come to its handler. Locks: processed_events (skipping).
+    A claim is kept while a job or dead letter exists for the same event and handler.
+
+    Locks: processed_events (SKIP LOCKED).
     """
     return sql.PURGE_CLAIMS.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=BATCH)
 
 
 def purge_deserted() -> int:
     """
-    Forget some claims that are pending for `IDEMPOTENCY_TTL`, silent, and whose message is nowhere; return how many.
+    Delete pending claims that expired more than `IDEMPOTENCY_TTL` ago and whose job no longer exists.
 
-    Locks: processed_events (skipping).
+    Return the number deleted. Locks: processed_events (SKIP LOCKED).
     """
     return sql.PURGE_DESERTED.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=BATCH)
 
 
 def sum_counts() -> int:
-    """Make one row of many that count the same, and return of how many. Locks: event_counts (skipping)."""
+    """Merge event count rows of the same kind, and return the number of rows merged. Locks: event_counts (SKIP LOCKED)."""
     return int(sql.SUM_COUNTS.row(limit=BATCH, rows=ROWS).rows)
 
 
 def purge_counts() -> int:
     """
-    Forget topics without a handler that were not seen for `ARCHIVE_RETENTION`, and return how many.
+    Delete the counts of topics that matched no handler and were last published more than `ARCHIVE_RETENTION` ago.
 
-    Locks: event_counts (skipping).
+    Return the number of rows deleted. Locks: event_counts (SKIP LOCKED).
     """
     return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=BATCH)

@@ -1,11 +1,13 @@
 """
-What ran, how often, how long it took and how long it had stood in the line.
+Run statistics: how often each task ran, how long it took, and how long its jobs waited in the queue.
 
-Each worker process adds up what its runs came to and writes the sums as rows, at most once per beat and only if something
-ran: writers insert and never wait for each other. A sweep sums these rows into minutes and adds them, in the same
-statement, to one total per task and queue; older rows become ten minutes, then hours, and after eight days they are gone.
-So nobody reads the archive to know how busy it was, and a page asks a fixed number of times.
+Each worker process sums its runs in memory and inserts the sums as rows. It writes at most once per heartbeat, and only
+if something ran. Workers only insert, so they never wait for each other.
 
-A run counts once, when what came of it is settled. Runs whose process was killed are counted by nobody: what counts is
-the attempt that follows. Numbers that a process had not yet written when it was killed are lost.
+A sweep merges these rows into one row per minute, and in the same statement adds them to a total for each task and queue.
+Older rows are merged into ten-minute rows and then hourly rows, which are deleted after eight days. Reading the
+statistics therefore takes a fixed number of queries and never touches the archive.
+
+A run is counted once, when its outcome is recorded. A run whose process was killed is not counted, but the next attempt
+is. A killed process also loses the sums that it had not written yet.
 """

@@ -1,4 +1,4 @@
-"""Durations in buckets: which one, and what a percentile of many is."""
+"""Sort durations into histogram buckets, and estimate percentiles from the bucket counts."""
 
 from __future__ import annotations
 
@@ -6,23 +6,24 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final
 
-# Seconds; a bucket holds what took at most so long and longer than the one before. One more bucket holds what is beyond.
+# The inclusive upper bound of each bucket, in seconds. One extra bucket holds all longer durations.
 BOUNDS: Final[tuple[float, ...]] = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800)
 BUCKETS: Final = len(BOUNDS) + 1
 NONE: Final = (0,) * BUCKETS
 
 
 def bucket(seconds: float) -> int:
-    """Return the number of the bucket that a duration belongs to."""
+    """Return the index of the bucket for a duration."""
     return bisect_left(BOUNDS, seconds)
 
 
 def percentile(counts: Sequence[int], q: float, longest: float | None = None) -> float | None:
     """
-    Return how many seconds the share `q` (0 to 1) took at most, or None if there are none.
+    Estimate the percentile `q` (0 to 1) of a histogram in seconds, or return None if the histogram is empty.
 
-    Interpolated within its bucket, as if what is in it were spread evenly; never above `longest`, where that is known.
-    Without it the last bucket says its lower end, since it has no other.
+    The estimate assumes that durations are spread evenly within a bucket. It never exceeds `longest`, if that is given.
+    The last bucket has no upper bound, so without `longest` a percentile in that bucket is reported as the bucket's lower
+    bound.
     """
     if not (total := sum(counts)):
         return None

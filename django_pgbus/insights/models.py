@@ -1,4 +1,4 @@
-"""The table of runs that were counted; its promise stands in `insights/__init__.py`."""
+"""The model for run statistics. The docstring of `django_pgbus.insights` explains how rows are written and merged."""
 
 from __future__ import annotations
 
@@ -10,25 +10,26 @@ from django.db import models
 from django.utils.translation import gettext_lazy as _
 
 
-class Counts(ArrayField):  # type: ignore[type-arg, unused-ignore]  # generic for some versions of the stubs only
+class Counts(ArrayField):  # type: ignore[type-arg, unused-ignore]  # generic only in some django-stubs versions
     """
-    Numbers in a row, without `django.contrib.postgres` among the apps of a project.
+    An ArrayField that works without `django.contrib.postgres` in INSTALLED_APPS.
 
-    Django 6.1 asks for it wherever there is an ArrayField. What it brings are lookups, forms and types of other fields.
+    Django 6.1 has a system check that requires the app for every ArrayField. The app only adds lookups, forms and types
+    that this field does not use.
     """
 
     def check(self, **kwargs: Any) -> list[CheckMessage]:
-        """Return what else is wrong with it."""
+        """Run the usual field checks, except the check that requires `django.contrib.postgres`."""
         return [message for message in super().check(**kwargs) if message.id != "postgres.E005"]
 
     def deconstruct(self) -> tuple[str, str, list[Any], dict[str, Any]]:
-        """Return it as the ArrayField that it is to a database, so that no migration knows of this class."""
+        """Deconstruct the field as a plain ArrayField, so that migrations do not refer to this class."""
         name, _, args, kwargs = super().deconstruct()
         return name, f"{ArrayField.__module__.rpartition('.')[0]}.ArrayField", list(args), kwargs
 
 
 class RunCount(models.Model):
-    """What runs of one task in one queue came to in a span of time; who reads adds up rows of the same span."""
+    """The outcomes and durations of one task's runs in one queue during one period. Readers sum the rows of a period."""
 
     class Resolution(models.TextChoices):
         RAW = "raw", _("as written")
@@ -39,7 +40,8 @@ class RunCount(models.Model):
 
     id = models.BigAutoField(primary_key=True)
     resolution = models.CharField(_("resolution"), max_length=20, choices=Resolution)
-    # The begin of the span; of a row as it was written when that was, of a total what was counted last.
+    # The start of the period. A raw row stores the time it was written, and a total stores the time of its latest raw
+    # row.
     bucket = models.DateTimeField(_("from"))
     queue = models.CharField(_("queue"), max_length=200)
     task = models.TextField(_("task"))
@@ -53,7 +55,7 @@ class RunCount(models.Model):
     run_seconds = models.FloatField(_("seconds of runs"), db_default=0.0)
     wait_seconds = models.FloatField(_("seconds of waiting"), db_default=0.0)
     longest = models.FloatField(_("longest run"), db_default=0.0)
-    # How many took how long, by `histogram.BOUNDS`.
+    # Histograms of the run times and queue waits, with the buckets of `histogram.BOUNDS`.
     run = Counts(models.BigIntegerField(), verbose_name=_("durations"))
     wait = Counts(models.BigIntegerField(), verbose_name=_("waits"))
 

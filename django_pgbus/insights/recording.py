@@ -1,4 +1,4 @@
-"""Adding up what runs came to, in the memory of a process, and writing the sums."""
+"""Sum the outcomes and durations of runs in a worker's memory, and write the sums to the database."""
 
 from __future__ import annotations
 
@@ -16,29 +16,29 @@ from django_pgbus.postgres.arrays import numbers, texts
 from django_pgbus.postgres.lock_timeout import wait_at_most
 from django_pgbus.queues.message import Delivery
 
-MOST: Final = 500  # pairs of task and queue between two writes
-PATIENCE: Final = "100ms"  # with whoever has locked the table
-OTHER: Final = ("", "", False)  # what is beyond `MOST`
+MOST: Final = 500  # distinct (task, queue) pairs that are tracked between two writes
+PATIENCE: Final = "100ms"  # how long a write waits if the table is locked
+OTHER: Final = ("", "", False)  # collects the runs of all pairs beyond `MOST`
 
-Pair = tuple[str, str, bool]  # queue, task, whether it is a handler of events
+Pair = tuple[str, str, bool]  # queue, task path, and whether the task is an event handler
 
 
 class Verdict(IntEnum):
-    """What a run came to, as it is counted."""
+    """The outcome under which a run is counted."""
 
     SUCCEEDED = 0
-    FAILED = 1  # and is tried again
+    FAILED = 1  # failed, and will be retried
     DEAD = 2
     SNOOZED = 3
     SUPERSEDED = 4
     HANDED_BACK = 5
 
 
-LAST_OF_A_RUN: Final = int(Verdict.SNOOZED)  # what comes after it came to nothing
+LAST_OF_A_RUN: Final = int(Verdict.SNOOZED)  # durations are not recorded for the outcomes after this one
 
 
 class Count:
-    """The sums of one pair."""
+    """The outcome counts and duration histograms of one (task, queue) pair."""
 
     __slots__ = ("longest", "numbers", "run", "run_seconds", "wait", "wait_seconds")
 
@@ -51,9 +51,10 @@ class Count:
 
 class Tally:
     """
-    The sums since the last write; used by one thread.
+    The run statistics collected since the last write. Only one thread may use an instance.
 
-    Adding is on the path of every job, and costs about a microsecond: few calls, and no attribute of an enumeration.
+    `add()` runs for every job and takes about a microsecond. To keep it fast, it makes few calls and reads no enum
+    attributes.
     """
 
     def __init__(self) -> None:
@@ -62,12 +63,16 @@ class Tally:
     def __len__(self) -> int:
         return len(self._counts)
 
-    def add(self, delivery: Delivery, verdict: Verdict, ran_for: float | None) -> None:
-        """Count a run, and unless it came to nothing how long it took and had waited; None is one that did not run."""
+    def add(self, delivery: Delivery, outcome: Verdict, ran_for: float | None) -> None:
+        """
+        Count a run, and record its run time and queue wait unless the run was superseded or requeued.
+
+        `ran_for` is the run time in seconds, or None if the job did not run.
+        """
         pair = (delivery.level.queue, delivery.task, delivery.event is not None)
         count = self._counts.get(pair) or self._new(pair)
-        count.numbers[verdict] += 1
-        if ran_for is None or verdict > LAST_OF_A_RUN:
+        count.numbers[outcome] += 1
+        if ran_for is None or outcome > LAST_OF_A_RUN:
             return
         count.run_seconds += ran_for
         count.run[bisect_left(BOUNDS, ran_for)] += 1
@@ -86,15 +91,17 @@ class Tally:
 
     def write(self) -> int:
         """
-        Write the sums and begin anew; return of how many pairs. What cannot be written is kept.
+        Write the sums, reset them, and return the number of rows written. If the INSERT fails, the sums are kept.
 
-        One whose COMMIT is not answered is not written again: rather too few for a few seconds than twice for ever.
+        If the COMMIT fails or gets no reply, the sums are not written again. Losing a few seconds of counts is better
+        than counting them twice in the permanent totals.
+
         Locks: none.
         """
         if not self._counts:
             return 0
         with transaction.atomic(using=database()):
-            wait_at_most(PATIENCE)  # Numbers are not worth waiting for, whoever has locked the table.
+            wait_at_most(PATIENCE)  # Statistics must not block the worker if the table is locked.
             written = sql.COUNT.count(**_columns(self._counts))
             self._counts = {}
         return written
@@ -103,12 +110,12 @@ class Tally:
 def _columns(counts: dict[Pair, Count]) -> dict[str, Any]:
     queues, tasks, events = zip(*counts, strict=True)
     rows: Sequence[Count] = list(counts.values())
-    by_verdict = list(zip(*(row.numbers for row in rows), strict=True))
+    by_outcome = list(zip(*(row.numbers for row in rows), strict=True))
     return {
         "queues": texts(queues),
         "tasks": texts(tasks),
         "events": list(events),
-        **{verdict.name.lower(): numbers(by_verdict[verdict]) for verdict in Verdict},
+        **{outcome.name.lower(): numbers(by_outcome[outcome]) for outcome in Verdict},
         "run_seconds": numbers([row.run_seconds for row in rows]),
         "wait_seconds": numbers([row.wait_seconds for row in rows]),
         "longest": numbers([row.longest for row in rows]),

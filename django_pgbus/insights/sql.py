@@ -1,13 +1,14 @@
 """
-The statements that count and add up, with the rows each locks.
+The SQL statements that write and merge run statistics. Each statement declares the tables whose rows it locks.
 
-Nobody waits for anybody: writers insert, and a sweep skips what another one has locked. Whatever a sweep adds up it takes
-away in the same statement, so a reader counts each run once, before and after.
+No statement waits for a row lock: workers only insert, and sweeps skip locked rows. A sweep deletes rows in the same
+statement that inserts their sum, so readers always see each run exactly once.
 """
 
 from django_pgbus.postgres import Statement
 
-# One array per column but for the histograms: theirs stand one behind the other, since arrays of arrays come apart.
+# Insert a worker's sums. Each parameter is an array with one element per row. The 16-bucket histograms are concatenated
+# into one flat array instead, because unnest() would flatten a nested array.
 COUNT = Statement(
     sql="""
     INSERT INTO pgbus_run_counts (resolution, bucket, queue, task, event, succeeded, failed, dead, snoozed, superseded,
@@ -25,10 +26,10 @@ COUNT = Statement(
     """
 )
 
-# Rows of one resolution become fewer of the next, once their whole span is older than `age`. Rows as they were written are
-# added to the totals, too: these are taken away and written anew in the same statement, so a sum is never seen twice, nor
-# missed. A total that another sweep has just locked, or written, is left alone: there are two rows of it until the next
-# time.
+# Merge rows of the `finer` resolution into rows of the `coarser` one, once their whole period is older than `age`. Raw
+# rows are also added to the totals. The old total is deleted and the new one is inserted in the same statement, so
+# readers never see a run twice or miss it. If another sweep has just locked or inserted a total, that row is skipped, and
+# the total has two rows until the next sweep.
 ROLL_UP = Statement(
     sql="""
     WITH mine AS (

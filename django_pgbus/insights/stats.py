@@ -1,8 +1,8 @@
 """
-Read-only numbers of what ran, for people: admin, metrics and MCP all read these.
+Read-only statistics about job runs, for your own code, the admin, the metrics and the MCP tools.
 
-Each function asks once, of a table that grows with the number of tasks and not with that of jobs. What workers counted in
-the seconds since their last beat is not among it yet.
+Each function runs one query, on a table whose size depends on the number of tasks and not on the number of jobs. Workers
+write their counts once per heartbeat, so the last few seconds may be missing.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ __all__ = [
 ]
 
 MOST_QUEUES: Final = 1000
-REACH: Final = 100_000  # rows that a total is added up from
-SLOWEST_OF: Final = 1000  # tasks, those with the longest average
+REACH: Final = 100_000  # `totals()` reads at most this many rows of each kind
+SLOWEST_OF: Final = 1000  # order="slowest" ranks only this many tasks, chosen by their average run time
 ORDERS: Final = ("run_seconds", "slowest", "failures", "number")
 
 
 class Window(StrEnum):
-    """A span of time up to now, in whole steps."""
+    """A period that ends now: the last hour, day or week. It is divided into steps of equal length."""
 
     HOUR = "1h"
     DAY = "24h"
@@ -45,23 +45,27 @@ class Window(StrEnum):
 
     @property
     def seconds(self) -> int:
-        """Return how long it is."""
+        """Return the length of the window in seconds."""
         return {"1h": 3600, "24h": 86_400, "7d": 604_800}[self.value]
 
     @property
     def step(self) -> int:
-        """Return how many seconds one point of it is."""
+        """Return the length of one step (one point in `series()`) in seconds."""
         return {"1h": 60, "24h": 600, "7d": 3600}[self.value]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Runs:
     """
-    What came of runs of one task in one queue; either is empty where it is grouped away, or was one too many to be named.
+    The outcomes and durations of a group of runs, such as the runs of one task in one queue.
 
-    `failed` is an attempt that is tried again, `dead` one that was the last, or a job without an attempt left, which did not
-    run. `run` and `wait` count durations by `BOUNDS`, with one more bucket for what is beyond; a wait lasts from standing in
-    the line to the start of the run. What was superseded or handed back came to nothing and is in no duration.
+    task, queue: empty if the result covers all tasks or all queues. Both are also empty for the runs that a worker
+        counted together because it ran more than 500 different (task, queue) pairs between two writes.
+    failed: attempts that failed and were scheduled for a retry.
+    dead: final attempts that failed, and jobs that were dead-lettered without running because no attempt was left.
+    superseded, handed_back: runs that lost their lease or were requeued. They are not included in any duration.
+    run, wait: histograms with one count per bucket of `BOUNDS`, plus one for longer durations. The wait is the time from
+        when a job became ready until its run started.
     """
 
     task: str
@@ -81,36 +85,36 @@ class Runs:
 
     @property
     def number(self) -> int:
-        """Return how many runs came to something."""
+        """Return the number of runs that succeeded, failed, were dead-lettered or were snoozed."""
         return self.succeeded + self.failed + self.dead + self.snoozed
 
     @property
     def failure_rate(self) -> float:
-        """Return the share of them that failed, 0 to 1."""
+        """Return the fraction of runs that failed or were dead-lettered, from 0 to 1."""
         return (self.failed + self.dead) / self.number if self.number else 0.0
 
     @property
     def run_average(self) -> float | None:
-        """Return how many seconds a run took."""
+        """Return the average run time in seconds, or None if nothing ran."""
         return _average(self.run_seconds, self.run)
 
     @property
     def wait_average(self) -> float | None:
-        """Return how many seconds one waited."""
+        """Return the average time that a job waited in its queue, in seconds, or None if nothing ran."""
         return _average(self.wait_seconds, self.wait)
 
     def run_percentile(self, q: float) -> float | None:
-        """Return the seconds that the share `q` of the runs took at most."""
+        """Return an estimated percentile of the run time in seconds. `q` is from 0 to 1, for example 0.95."""
         return percentile(self.run, q, self.longest)
 
     def wait_percentile(self, q: float) -> float | None:
-        """Return the seconds that the share `q` waited at most; beyond the last bound that bound."""
+        """Return an estimated percentile (`q` from 0 to 1) of the queue wait in seconds, capped at the last of `BOUNDS`."""
         return percentile(self.wait, q)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Point:
-    """What came of runs in one step of a window; `at` is its begin."""
+    """The outcomes and 95th-percentile durations of the runs in one step of a window. `at` is the start of the step."""
 
     at: datetime
     succeeded: int
@@ -140,27 +144,27 @@ NOTHING: Final = Runs(
 
 def totals(most: int = 500) -> list[Runs]:
     """
-    Return what ran since the beginning by task and queue, the busiest first; a number never goes down.
+    Return the all-time statistics for each task and queue, with the most runs first.
 
-    A pair that did not run for a year is forgotten.
+    The counts never decrease, except that a (task, queue) pair is deleted after a year without runs.
     """
     return _runs(stats_sql.TOTALS.rows(reach=REACH, most=most))
 
 
 def overall(window: Window, task: str = "", queue: str = "") -> Runs:
-    """Return what ran in a window, all together; of one task, or one queue, or both."""
+    """Return the combined statistics of all runs in a window, optionally filtered by `task` and `queue`."""
     return next(iter(_grouped(window, task=task, queue=queue, most=1)), NOTHING)
 
 
 def by_task(window: Window, most: int = 50, order: str = "run_seconds", task: str = "", queue: str = "") -> list[Runs]:
     """
-    Return what ran in a window by task, all its queues together; of one task, or one queue, or both.
+    Return the statistics of each task in a window, optionally filtered by `task` and `queue`.
 
-    First come those that took the most time (`run_seconds`), whose 95th percentile is the longest (`slowest`), that failed
-    most often (`failures`) or ran most often (`number`).
+    `order` chooses the value to sort by, highest first: "run_seconds" (total run time), "slowest" (95th percentile of the
+    run time), "failures" (number of failed runs) or "number" (number of runs).
     """
     if order not in ORDERS:
-        raise ValueError(f"{order!r} is none of the orders {', '.join(ORDERS)}.")
+        raise ValueError(f"order must be one of {', '.join(ORDERS)}, got {order!r}.")
     if order != "slowest":
         return _grouped(window, by_task=True, task=task, queue=queue, order=order, most=most)
     found = _grouped(window, by_task=True, task=task, queue=queue, order="average", most=max(most, SLOWEST_OF))
@@ -168,12 +172,12 @@ def by_task(window: Window, most: int = 50, order: str = "run_seconds", task: st
 
 
 def by_queue(window: Window, most: int = 100, task: str = "", queue: str = "") -> list[Runs]:
-    """Return what ran in a window by queue, the one that ran most first; of one task, or one queue, or both."""
+    """Return the statistics of each queue in a window, most runs first, optionally filtered by `task` and `queue`."""
     return _grouped(window, by_queue=True, task=task, queue=queue, order="number", most=most)
 
 
 def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
-    """Return one point per step of a window, the oldest first; of one task, or one queue, or both."""
+    """Return one `Point` for each step of a window, oldest first, optionally filtered by `task` and `queue`."""
     rows = stats_sql.SERIES.rows(**_span(window), task=task, queue=queue)
     return [
         Point(
@@ -189,7 +193,7 @@ def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
 
 
 def rates(seconds: int = 300) -> dict[str, float]:
-    """Return how many runs a second came to something, by queue, in the last `seconds` and up to a minute before."""
+    """Return each queue's runs per second over the last `seconds`. The start is rounded down to a whole minute."""
     return {row.queue: row.rate for row in stats_sql.RATES.rows(span=f"{seconds} seconds", most=MOST_QUEUES)}
 
 

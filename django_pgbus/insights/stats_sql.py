@@ -1,14 +1,15 @@
 """
-The statements behind `stats.py`: they only read.
+The read-only statements behind `stats.py`.
 
-Rows of different resolutions never count the same run, but for the totals: so whoever wants a span of time adds up all that
-is not a total, however far the sweeps have come. Sums of histograms are written out: PostgreSQL does not add arrays.
+Apart from the totals, each run is counted in exactly one row. To cover a period, a statement therefore sums the rows of
+every resolution except 'total', no matter how far the sweeps have merged them. Histograms are summed element by element,
+because PostgreSQL cannot add arrays.
 """
 
 from django_pgbus.postgres import Statement
 
-# One statement for all together, by task and by queue: what is not asked for is grouped away. The span begins with a step,
-# as the points of `SERIES` do.
+# Sum the runs in a window, either overall, by task or by queue. A column that is not grouped by is returned as ''. The
+# window starts on a step boundary, like the points of `SERIES`.
 GROUPED = Statement(
     sql="""
     SELECT CASE WHEN %(by_task)s::boolean THEN counted.task ELSE '' END AS task,
@@ -53,7 +54,7 @@ GROUPED = Statement(
     """
 )
 
-# One row per step, also where nothing ran.
+# Return one row for each step of the window, including steps without runs.
 SERIES = Statement(
     sql="""
     SELECT point.at,
@@ -100,8 +101,9 @@ SERIES = Statement(
     """
 )
 
-# What is not summed yet belongs to the total: read in one statement, so in one snapshot, a sum never goes down while a sweep
-# takes rows from here to there. Where there are more rows than `reach`, the oldest are read, which are summed first.
+# Add the 'raw' rows, which the sweep has not merged yet, to the 'total' rows. Both are read from one snapshot, so a sum
+# never decreases while a sweep is merging rows. If there are more than `reach` raw rows, the oldest are read, because the
+# sweep merges those first.
 TOTALS = Statement(
     sql="""
     SELECT counted.task,
@@ -155,7 +157,8 @@ TOTALS = Statement(
     """
 )
 
-# By whole minutes: those that are summed know no finer time.
+# Compute the runs per second for each queue. The period starts on a whole minute, because merged rows have no finer
+# resolution.
 RATES = Statement(
     sql="""
     SELECT counted.queue,

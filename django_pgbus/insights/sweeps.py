@@ -1,4 +1,4 @@
-"""Summing what was counted into fewer rows, and forgetting what is old; each bounded."""
+"""Merge run statistics into coarser rows and delete old rows. Each call handles a limited number of rows."""
 
 from __future__ import annotations
 
@@ -6,39 +6,51 @@ from typing import Final
 
 from django_pgbus.insights import sql
 
-BATCH: Final = 10_000  # rows
+BATCH: Final = 10_000
 MINUTES_FOR: Final = "2 hours"
 TEN_MINUTES_FOR: Final = "26 hours"
 HOURS_FOR: Final = "8 days"
-TOTALS_FOR: Final = "366 days"  # of a pair that did not run
+TOTALS_FOR: Final = "366 days"  # since the last run of a (task, queue) pair
 
 
 def sum_written() -> int:
     """
-    Make rows of minutes of what workers wrote, and add it to the totals; return of how many rows.
+    Merge the workers' raw rows into one-minute rows and into the totals, and return the number of rows merged.
 
-    A minute is summed once it is over. Locks: run_counts (skipping).
+    A minute is merged only after it has ended. Locks: run_counts (SKIP LOCKED).
     """
     return _roll_up("raw", "minute", span="1 minute", age="0 seconds")
 
 
 def sum_minutes() -> int:
-    """Make rows of ten minutes of minutes that are two hours old; return of how many. Locks: run_counts (skipping)."""
+    """
+    Merge one-minute rows older than two hours into ten-minute rows, and return the number of rows merged.
+
+    Locks: run_counts (SKIP LOCKED).
+    """
     return _roll_up("minute", "ten_minutes", span="10 minutes", age=MINUTES_FOR)
 
 
 def sum_ten_minutes() -> int:
-    """Make rows of hours of ten minutes that are 26 hours old; return of how many. Locks: run_counts (skipping)."""
+    """
+    Merge ten-minute rows older than 26 hours into hourly rows, and return the number of rows merged.
+
+    Locks: run_counts (SKIP LOCKED).
+    """
     return _roll_up("ten_minutes", "hour", span="1 hour", age=TEN_MINUTES_FOR)
 
 
 def purge_hours() -> int:
-    """Forget hours that are eight days old, and return how many. Locks: run_counts (skipping)."""
+    """Delete hourly rows older than eight days, and return the number deleted. Locks: run_counts (SKIP LOCKED)."""
     return sql.FORGET.count(resolution="hour", age=HOURS_FOR, limit=BATCH)
 
 
 def purge_totals() -> int:
-    """Forget totals of what did not run for a year, and return how many. Locks: run_counts (skipping)."""
+    """
+    Delete the totals of (task, queue) pairs that have not run for a year, and return the number deleted.
+
+    Locks: run_counts (SKIP LOCKED).
+    """
     return sql.FORGET.count(resolution="total", age=TOTALS_FOR, limit=BATCH)
 
 

@@ -1,9 +1,13 @@
 """
-At most one job per key.
+Unique jobs: at most one job holds each uniqueness key.
 
-A key stands in `pgbus_uniqueness_keys` with the message that holds it; the row is the lock, and there is no timer.
-`until_executed` is taken by the statement that stores the message and freed by the transaction that settles it: a
-retry, a delay, a pause keep it. `while_executing` is taken at pick-up for one delivery and binds while that delivery is
-under a lease; whoever takes it over has fenced out the old holder first. A key is never freed because it is old: the
-reaper frees one whose message is proven to be nowhere. Keys are one namespace for all tasks.
+A held key is a row in `pgbus_uniqueness_keys` that names the job. The row itself is the lock and has no expiry time. All
+tasks share one namespace of keys. There are two strategies:
+
+- `until_executed`: the statement that enqueues the job takes the key, and the transaction that ends the job frees it. The
+  job keeps the key while it is retried, delayed or paused.
+- `while_executing`: the worker takes the key just before it runs the job, and the key is valid while that run has a
+  lease. Before another job takes over the key, the old run is invalidated so that it can no longer record a result.
+
+A key is never freed because of its age. A periodic sweep frees a key only if its job no longer exists.
 """

@@ -1,4 +1,4 @@
-"""The verbs of the uniqueness keys: thin names over `sql.py`, for the transitions in `tasks/lifecycle.py`."""
+"""Take and free uniqueness keys. `tasks.lifecycle` calls these thin wrappers around `sql.py`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from django_pgbus.uniqueness import sql
 
 
 class Wanted(NamedTuple):
-    """A key that a delivery needs to run."""
+    """A request for the uniqueness key that a claimed job needs before it can run."""
 
     key: str
     name: str
@@ -21,18 +21,21 @@ class Wanted(NamedTuple):
 
 
 class Holder(NamedTuple):
-    """Which delivery of which message holds a key."""
+    """A uniqueness key, with the id and the delivery number of the job that holds it."""
 
     key: str
     message: int
-    delivery: int | None  # None: kept for the message until it is picked up
+    delivery: int | None  # None if the key is reserved for a job that has not started yet
 
 
 def take(wanted: Iterable[Wanted]) -> set[int]:
     """
-    Take keys for deliveries about to run and return the messages that have theirs.
+    Take the keys for jobs that are about to run, and return the ids of the jobs that got their key.
 
-    Of several that want one key the one it is kept for gets it, else the first. Locks: uniqueness_keys.
+    If several jobs request one key, the job that the key is reserved for gets it. Without a reservation, the first job
+    gets it.
+
+    Locks: uniqueness_keys.
     """
     rows = list(wanted)
     if not rows:
@@ -48,15 +51,18 @@ def take(wanted: Iterable[Wanted]) -> set[int]:
 
 
 def hold(key: str, name: str, batch: int) -> bool:
-    """Take a key for a batch until it is finished, and return whether it was free. Locks: none."""
+    """Take a key for a batch until the batch finishes. Return False if the key was already held. Locks: none."""
     return bool(sql.HOLD.tuples(key=key, name=name, holder=batch))
 
 
 def reserve(waiters: Iterable[tuple[str, int]]) -> None:
     """
-    Keep keys, each for a message that was just let in, until it is picked up: a newcomer in the line is behind it.
+    Reserve keys for jobs that were just promoted, so that newer jobs cannot take the keys first.
 
-    For the time of a lease, and not while its queue is paused. What is taken meanwhile stays taken. Locks: none.
+    `waiters` contains (key, job id) pairs. A reservation lasts for one lease period, and does not apply while the job's
+    queue is paused. A key that another job has taken in the meantime stays with that job.
+
+    Locks: none.
     """
     rows = sorted(waiters)
     if rows:
@@ -65,9 +71,12 @@ def reserve(waiters: Iterable[tuple[str, int]]) -> None:
 
 def free(ids: Sequence[int], waiting: Sequence[int] = ()) -> list[str]:
     """
-    Free every key that these messages hold, since they are settled, and return the keys.
+    Free the keys of jobs that have ended or stopped running, and return the freed keys.
 
-    Those of `waiting` only stopped running: they keep what they hold until they are executed. Locks: uniqueness_keys.
+    ids: jobs that have ended. All their keys are freed.
+    waiting: jobs that will run again. They keep their `until_executed` keys.
+
+    Locks: uniqueness_keys.
     """
     if not (ids or waiting):
         return []
@@ -75,33 +84,35 @@ def free(ids: Sequence[int], waiting: Sequence[int] = ()) -> list[str]:
 
 
 def holders(keys: Sequence[str]) -> dict[str, int]:
-    """Return {key: message} of keys that are held."""
+    """Return {key: job id} for the given keys that are currently held."""
     return dict(sql.HOLDERS.tuples(keys=list(keys)))
 
 
 def silent(keys: Sequence[str], lease: float) -> list[Holder]:
-    """Return the holders of these keys that are under no lease: these keys may be taken over."""
+    """Return the holders of these `while_executing` keys that have no valid lease. Other jobs may take over their keys."""
     return [Holder(*row) for row in sql.SILENT.tuples(keys=list(keys), lease=f"{lease} seconds")] if keys else []
 
 
-def take_away(silent: Sequence[Holder]) -> list[str]:
-    """Free keys whose holders have been fenced out, and return them. Locks: uniqueness_keys."""
-    if not silent:
+def take_away(expired: Sequence[Holder]) -> list[str]:
+    """Free the keys of runs that have lost their lease, and return the freed keys. Locks: uniqueness_keys."""
+    if not expired:
         return []
     return [
         key
         for (key,) in sql.TAKE_AWAY.tuples(
-            keys=[holder.key for holder in silent],
-            ids=[holder.message for holder in silent],
-            deliveries=[holder.delivery for holder in silent],
+            keys=[holder.key for holder in expired],
+            ids=[holder.message for holder in expired],
+            deliveries=[holder.delivery for holder in expired],
         )
     ]
 
 
 def discard_lock(key: str, message_id: int) -> bool:
     """
-    Free a key that this very message holds, though the message is still there: it may then exist twice.
+    Free a uniqueness key if the job `message_id` holds it, and return whether the key was freed.
 
-    Returns whether it held it. Locks: uniqueness_keys.
+    The job itself is not changed, so a duplicate of the job can now be enqueued or run.
+
+    Locks: uniqueness_keys.
     """
     return bool(retrying(lambda: sql.DISCARD_LOCK.tuples(key=stored(key), id=message_id)))

@@ -1,4 +1,4 @@
-"""The table of uniqueness keys; its promise stands in `uniqueness/__init__.py`."""
+"""The model for uniqueness keys. The docstring of `django_pgbus.uniqueness` explains when keys are taken and freed."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class UniquenessKey(models.Model):
-    """A key that is held, and by which message."""
+    """A uniqueness key and the job or batch that currently holds it."""
 
     class Strategy(models.TextChoices):
         UNTIL_EXECUTED = "until_executed", _("until executed")
@@ -17,8 +17,8 @@ class UniquenessKey(models.Model):
         UNTIL_FINISHED = "until_finished", _("until the batch is finished")
 
     key = models.TextField(_("key"), primary_key=True)
-    name = models.TextField(_("key as it was chosen"), db_default="")  # of a key that is stored as its hash
-    message_id = models.BigIntegerField(_("job"))  # or the batch, under `until_finished`
+    name = models.TextField(_("key as it was chosen"), db_default="")  # the original key, if `key` is a hash
+    message_id = models.BigIntegerField(_("job"))  # a batch id if the strategy is `until_finished`
     delivery = models.IntegerField(_("delivery"), null=True)
     strategy = models.CharField(_("strategy"), max_length=20, choices=Strategy)
     queue = models.CharField(_("queue"), max_length=200)

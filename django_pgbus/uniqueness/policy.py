@@ -1,4 +1,4 @@
-"""What a user declares: at most one job per key."""
+"""`Unique`, the declaration of a task's uniqueness rule, and its validation."""
 
 from __future__ import annotations
 
@@ -17,13 +17,15 @@ ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unique:
     """
-    At most one job per key at a time.
+    A uniqueness rule: at most one job holds each key at a time.
 
-    `key` is called with the arguments as the worker will see them and returns the key, once, at enqueue; None is one
-    key for the task, which must take no arguments then. `strategy` says from when to when the key is held:
-    `until_executed` from enqueue until the job is settled, `while_executing` while it runs. `on_conflict` says what
-    becomes of the second: `reject` raises JobNotUnique (while_executing: it waits), `discard` drops it, `log` drops it
-    and says so.
+    key: a function that takes the task's arguments, as the worker will receive them, and returns the key as a string. It
+        is called once, when the job is enqueued. With None, all jobs of the task share one key, and the task must take no
+        arguments.
+    strategy: how long a job holds its key. "until_executed" holds the key from enqueue until the job ends.
+        "while_executing" holds it only while the job runs.
+    on_conflict: what happens to a second job with the same key. "reject" raises JobNotUnique, or makes the job wait if
+        the strategy is "while_executing". "discard" drops the job. "log" drops the job and logs a message.
     """
 
     key: Key | None = None
@@ -32,14 +34,14 @@ class Unique:
 
 
 def problem_of(unique: Unique) -> str | None:
-    """Return what is wrong with a declaration, or None."""
+    """Return an error message if the uniqueness rule is invalid, or None if it is valid."""
     key: Any = unique.key
     if key is not None and not callable(key):
-        return f"key is a function of the task's arguments that returns a text, not {key!r}"
+        return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
     return _not_among("strategy", unique.strategy, STRATEGIES) or _not_among(
         "on_conflict", unique.on_conflict, ON_CONFLICT
     )
 
 
 def _not_among(name: str, value: Any, allowed: tuple[str, ...]) -> str | None:
-    return None if value in allowed else f"{name} is one of {', '.join(map(repr, allowed))}, not {value!r}"
+    return None if value in allowed else f"{name} must be one of {', '.join(map(repr, allowed))}, got {value!r}"

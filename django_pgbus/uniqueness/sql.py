@@ -1,17 +1,18 @@
 """
-The statements of the uniqueness keys, with the rows each locks.
+The SQL statements of uniqueness keys. Each statement declares the tables whose rows it locks.
 
-Who waits for whom: taking a key waits for an open transaction that takes or frees the same one, since only its end
-tells which. Keys are taken and freed in ascending order, so two who take many cannot wait for each other. The reaper
-skips what is locked.
+Taking a key waits for any open transaction that is taking or freeing the same key, because the result depends on whether
+that transaction commits. Keys are taken and freed in ascending order, which prevents deadlocks between transactions that
+handle several keys. The cleanup sweep skips locked rows.
 
-`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
+`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """
 
 from django_pgbus.postgres import Statement
 
-# At pick-up. One row per key: the second of a batch would change the row of the first. A row of the same message
-# is its own: from an earlier delivery, or kept for it.
+# Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a row
+# twice in one statement. A job may reuse an existing row with its own id, which comes from an earlier delivery or from a
+# reservation.
 TAKE = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys AS held (key, name, message_id, delivery, strategy, queue)
@@ -33,7 +34,7 @@ TAKE = Statement(
     locks=("uniqueness_keys",),
 )
 
-# For a batch: from when it is opened until it is finished.
+# Take a key for a batch. The batch holds the key from its creation until it finishes.
 HOLD = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
@@ -51,7 +52,8 @@ HOLDERS = Statement(
     """
 )
 
-# Of messages that are settled, whatever they hold; of those that wait again, what they hold only while they run.
+# Free all keys of the jobs that have ended (`ids`). For jobs that will run again (`waiting`), free only the
+# `while_executing` keys.
 FREE = Statement(
     sql="""
     WITH mine AS (
@@ -59,7 +61,7 @@ FREE = Statement(
         FROM pgbus_uniqueness_keys AS held
         WHERE held.message_id = ANY (%(ids)s::bigint[] || %(waiting)s::bigint[])
           AND (held.strategy = 'while_executing' OR held.message_id = ANY (%(ids)s::bigint[]))
-        ORDER BY held.key || '' -- in no index: a session that must not sort would read all keys by theirs
+        ORDER BY held.key || '' -- `|| ''` stops a session with sorting disabled from scanning the whole key index
         FOR UPDATE OF held
     )
     DELETE FROM pgbus_uniqueness_keys AS held
@@ -69,7 +71,7 @@ FREE = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Without a delivery: kept for a message that was let in, and that has to be claimed first.
+# Reserve keys for promoted jobs that no worker has claimed yet. A reservation is a row with a NULL `delivery`.
 RESERVE = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
@@ -81,10 +83,10 @@ RESERVE = Statement(
     """
 )
 
-# --- whose holder has fallen silent -------------------------------------------------------------------
+# --- keys whose holder has lost its lease -------------------------------------------------------------
 
-# Held for a delivery that is under no lease: its message is gone, was claimed again, stands in the line, or lapsed. One
-# that is kept for a message counts as live for the time of a lease, while that one may be claimed.
+# Find `while_executing` keys whose run has no valid lease: the job was deleted, requeued or claimed again, or its lease
+# expired. A reservation stays valid for one lease period, provided that its job exists and its queue is not paused.
 SILENT = Statement(
     sql="""
     SELECT held.key, held.message_id, held.delivery
@@ -116,7 +118,8 @@ SILENT = Statement(
     """
 )
 
-# Its message was locked before, so no lease can come back: the test is made again all the same, in this statement.
+# Free the keys that SILENT found. The caller has already locked the jobs, so their leases cannot be renewed. As a
+# safeguard, this statement checks the leases again.
 TAKE_AWAY = Statement(
     sql="""
     WITH mine AS (
@@ -146,9 +149,10 @@ TAKE_AWAY = Statement(
     locks=("uniqueness_keys",),
 )
 
-# --- the reaper ---------------------------------------------------------------------------------------
+# --- keys whose job no longer exists ------------------------------------------------------------------
 
-# One snapshot sees a message in exactly one place, or in none.
+# Read a page of keys and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss a
+# job that is moving between tables.
 UNOWNED = Statement(
     sql="""
     SELECT looked.key,
@@ -181,7 +185,8 @@ LOCK_UNOWNED = Statement(
     locks=("uniqueness_keys",),
 )
 
-# After the lock, with a snapshot of its own: a redrive or a successor may have taken the key while we waited.
+# Run this after LOCK_UNOWNED, so that it checks the jobs again with a fresh snapshot. A retried dead letter or a new job
+# may have taken the key since it was first read.
 REAP = Statement(
     sql="""
     DELETE FROM pgbus_uniqueness_keys AS held
@@ -195,7 +200,7 @@ REAP = Statement(
     locks=("uniqueness_keys",),
 )
 
-# --- a person's decision ------------------------------------------------------------------------------
+# --- admin action -------------------------------------------------------------------------------------
 
 DISCARD_LOCK = Statement(
     sql="""

@@ -1,7 +1,8 @@
 """
-Read-only numbers of the uniqueness keys, for people: admin, metrics and MCP all read these.
+Read-only statistics about uniqueness keys, for the admin, the metrics and the MCP tools.
 
-Keys are counted to a million, and say so beyond; each function asks a fixed number of times.
+Counting stops at one million keys, and the returned `Count` shows whether there are more. Each function runs a fixed
+number of queries.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.uniqueness import stats_sql
 
 LIMIT: Final = 1_000_000
-REACH: Final = 100_000  # a quick count goes as far
+REACH: Final = 100_000  # a lower count limit, for callers that need a fast answer
 MOST_KEYS: Final = 100
 UNTIL_FINISHED: Final = "until_finished"
 
@@ -23,11 +24,12 @@ UNTIL_FINISHED: Final = "until_finished"
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LockStats:
     """
-    One key that is held now, and by which message or batch; `held_for` in seconds.
+    A uniqueness key and the job or batch that currently holds it.
 
-    `name` is what was chosen, of a key that is stored as its hash. `place` says where the message is: `line`, `running`,
-    `delayed` or `parked`, or `batch` for a batch that is not finished; empty if it is nowhere, which a sweep ends within a
-    minute.
+    name: the original key, if `key` is a hash.
+    held_for: seconds since the key was taken.
+    place: the state of the holder: "line" (a ready job), "running", "delayed", "parked", or "batch" (an unfinished
+        batch). It is empty if the holder no longer exists. A sweep frees such a key within a minute.
     """
 
     key: str
@@ -41,19 +43,19 @@ class LockStats:
 
     @property
     def of_batch(self) -> bool:
-        """Return whether a batch holds it: `message` is the batch then."""
+        """Return whether a batch holds the key. If so, `message` is the id of the batch."""
         return self.strategy == UNTIL_FINISHED
 
 
 def total(limit: int | None = None) -> Count:
-    """Return how many keys are held, counted to `limit`."""
+    """Return the number of held keys. Counting stops at `limit`."""
     most = LIMIT if limit is None else limit
     number = stats_sql.TOTAL.row(limit=most).number
     return Count(min(number, most), number > most)
 
 
 def locks(search: str = "", most: int = MOST_KEYS) -> list[LockStats]:
-    """Return the keys held longest; with a search the one that was chosen or is stored so."""
+    """Return the keys that have been held longest, or only the key whose original or stored form equals `search`."""
     if not search:
         wanted = [row.key for row in stats_sql.OLDEST.rows(most=most)]
     else:
@@ -62,7 +64,7 @@ def locks(search: str = "", most: int = MOST_KEYS) -> list[LockStats]:
 
 
 def lock(key: str) -> LockStats | None:
-    """Return one key by its stored form, None if nobody holds it."""
+    """Return the details of a key, given in its stored form, or None if the key is not held."""
     return next((_lock(row) for row in stats_sql.KEYS.rows(keys=[key])), None)
 
 

@@ -1,4 +1,4 @@
-"""The statements behind `stats.py`: they only read, and none looks at more than a fixed number of rows."""
+"""The read-only statements behind `stats.py`. Each reads a bounded number of rows."""
 
 from django_pgbus.postgres import Statement
 
@@ -23,7 +23,8 @@ OLDEST = Statement(
     """
 )
 
-# One snapshot sees a message in exactly one place, or in none; a batch holds its key until it is finished.
+# Read keys together with the state of the job or unfinished batch that holds each key. The statement uses a single
+# snapshot, so it cannot miss a job that is moving between tables.
 KEYS = Statement(
     sql="""
     SELECT held.key, held.name, held.strategy, held.queue, held.message_id, held.created_at,

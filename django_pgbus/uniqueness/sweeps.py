@@ -1,4 +1,4 @@
-"""The reaper: frees keys whose message is proven to be nowhere, which only a restore or a hand in psql leaves behind."""
+"""Free uniqueness keys whose job no longer exists. Only a database restore or a manual DELETE leaves such keys behind."""
 
 from __future__ import annotations
 
@@ -14,16 +14,19 @@ BATCH: Final = 1000
 
 def reap_keys(after: str) -> tuple[str, list[str]]:
     """
-    Free the keys after `after` whose messages are nowhere; return where to go on ("": from the start) and the keys.
+    Scan a page of the keys that sort after `after`, and free those whose job no longer exists.
 
-    Locks the key first and tests again in a second statement. Locks: uniqueness_keys (skipping).
+    Return the next value for `after` ("" to start over) and the freed keys. Each key is locked first, and a second
+    statement then checks again that its job is missing.
+
+    Locks: uniqueness_keys (SKIP LOCKED).
     """
-    looked = sql.UNOWNED.rows(after=after, limit=BATCH)
-    return looked[-1].key if len(looked) == BATCH else "", reap([row.key for row in looked if row.unowned])
+    scanned = sql.UNOWNED.rows(after=after, limit=BATCH)
+    return scanned[-1].key if len(scanned) == BATCH else "", reap([row.key for row in scanned if row.unowned])
 
 
 def reap(keys: list[str]) -> list[str]:
-    """Free those of these keys whose messages are nowhere and return them. Locks: uniqueness_keys (skipping)."""
+    """Free the given keys if their job no longer exists, and return the freed keys. Locks: uniqueness_keys (SKIP LOCKED)."""
     if not keys:
         return []
     with transaction.atomic(using=database()):

@@ -1,12 +1,21 @@
 """
-The statements of the limits, with the rows each locks.
+The SQL statements of concurrency limits. Each statement declares the tables whose rows it locks.
 
-Who waits for whom: a promotion skips a semaphore that somebody has locked, and that one looks again after its commit. An
-enqueue that must decide at once (`discard`, `raise`) waits for the semaphore, and holds it until its transaction ends.
-Settling deletes its own slot and waits for a beat or a pick-up on that row at most. A statement that takes a slot away
-repeats in its own WHERE what it saw on the slot's row; pick-up changes that row, so one of the two sees the other.
+- `semaphores`: create, lock and delete semaphore rows.
+- `parking`: park jobs, and find, promote and discard parked jobs.
+- `slots`: read, lease and free slots.
 
-`= ANY (ARRAY[one])` and `OFFSET 0` are for the planner alone; `Statement` says why.
+Lock waits:
+
+- A promotion skips a locked semaphore. The transaction that holds the lock checks for free slots after its commit.
+- An enqueue with `on_conflict` "discard" or "raise" needs an immediate answer. It waits for the semaphore and holds the
+  lock until its transaction ends.
+- Ending a job deletes the job's slot. That waits at most for a heartbeat, or for a worker that is starting the job.
+
+A statement that revokes a slot repeats in its WHERE clause the lease that was read earlier. Starting the job changes that
+lease, so either the slot is kept or the worker notices that the slot is gone.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """
 
 from django_pgbus.concurrency.sql.parking import (

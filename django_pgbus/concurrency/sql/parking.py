@@ -2,8 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# The best candidate of each key and how many slots are held. A queue that is paused is passed over. `due_at` is NULL
-# for all of them; it is named because the index is sorted by it.
+# For each key, read the next job to promote and the number of held slots, without locking. Jobs of paused queues are
+# ignored. `due_at` is NULL in all matching rows, and appears in ORDER BY only to match the index.
 LOOK = Statement(
     sql="""
     SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
@@ -33,7 +33,7 @@ LOOK = Statement(
     """
 )
 
-# Keys that parked tasks wait for, by a loose index scan.
+# List the distinct keys that parked jobs wait for, using a loose index scan.
 WAITED_FOR = Statement(
     sql="""
     WITH RECURSIVE waited AS (
@@ -65,7 +65,7 @@ WAITED_FOR = Statement(
     """
 )
 
-# Parked tasks that would have a slot before a newcomer, counted as far as matters.
+# Count the parked jobs that get a slot before a newly enqueued job. Counting stops at the key's limit.
 PARKED_BEFORE = Statement(
     sql="""
     SELECT wanted.key, count(parked.id) AS parked
@@ -83,7 +83,8 @@ PARKED_BEFORE = Statement(
     """
 )
 
-# The ordinals are those held when this statement began, so after the lock was had.
+# Lock the next jobs to promote for each key, and read the slot numbers in use. Run this after locking the semaphores, so
+# that the statement's snapshot includes every slot that was assigned before the lock.
 CANDIDATES = Statement(
     sql="""
     SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints
@@ -113,8 +114,8 @@ CANDIDATES = Statement(
     locks=("blocked_executions",),
 )
 
-# From parked into the line, with a slot where an ordinal is given. `constraints` replaces what the task carries where
-# its limit is no longer declared.
+# Move parked jobs to the messages table, and create a slot for each job that is given a slot number. `constraints`
+# replaces the stored constraints of a job whose task no longer declares a limit.
 PROMOTE = Statement(
     sql="""
     WITH gone AS (
@@ -129,7 +130,7 @@ PROMOTE = Statement(
         SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth]
         FROM gone
         WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
-        ON CONFLICT DO NOTHING -- only under a stricter isolation than ours: PostgreSQL's 40001
+        ON CONFLICT DO NOTHING -- above READ COMMITTED, a conflict then raises a serialization failure (40001)
     )
     INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
                                 batch_id, event_id, topic, enqueued_at, suspect)
@@ -142,8 +143,8 @@ PROMOTE = Statement(
     locks=("blocked_executions",),
 )
 
-# A delivery that does not run now, no attempt counted. One whose discard was requested is settled instead, and so is
-# one that is to be dropped (`dropped` says why).
+# Park claimed jobs without counting an attempt. A job is archived as discarded instead if an operator asked to discard
+# it, or if `dropped` gives a reason to drop it.
 PARK = Statement(
     sql="""
     WITH mine AS (
@@ -194,7 +195,8 @@ PARK = Statement(
     again=("messages",),
 )
 
-# Those that waited for their time are candidates, and wait, from then on. Locks exactly what it returns.
+# Mark parked jobs as due once their scheduled time has passed. Their waiting time is measured from the scheduled time.
+# Only the returned rows are locked.
 MAKE_DUE = Statement(
     sql="""
     WITH due AS (
@@ -220,7 +222,7 @@ MAKE_DUE = Statement(
     locks=("blocked_executions",),
 )
 
-# The same for tasks that a person names.
+# Mark the parked jobs that an operator selected as due, ahead of their scheduled time.
 MAKE_DUE_NOW = Statement(
     sql="""
     WITH mine AS (
@@ -284,7 +286,8 @@ HAS_WAITERS = Statement(
     """
 )
 
-# The best that waits for each key, locked: it is promoted, or pointed to its semaphore, in this transaction.
+# Lock the next parked job for each uniqueness key. The same transaction then either promotes the job or makes it wait for
+# a concurrency slot.
 NEXT_FOR_KEY = Statement(
     sql="""
     SELECT wanted.key, best.id, best.semaphore
@@ -321,7 +324,8 @@ POINT_TO_SEMAPHORE = Statement(
     locks=("blocked_executions",),
 )
 
-# Up to the highest id that was shown, and what was parked by then: what came since is not what was decided about.
+# Lock the parked jobs of a key that an operator chose to discard. `up_to` and `seen_at` exclude jobs that were parked
+# after the operator saw the confirmation page.
 PARKED_OF_KEY = Statement(
     sql="""
     SELECT blocked.id

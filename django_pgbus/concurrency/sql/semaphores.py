@@ -11,9 +11,10 @@ MISSING = Statement(
     """
 )
 
-# A row that another transaction has inserted and not committed cannot be skipped, so its creator holds this first.
-# Only for the first keys of a transaction, counted in a setting that a rollback takes back with the locks: tens of
-# thousands would use up the server's locks. For the others the insert itself waits.
+# SKIP LOCKED cannot skip another transaction's uncommitted INSERT, so a transaction takes an advisory lock on a key
+# before it creates the semaphore. It does so only for its first `most` keys, because tens of thousands of locks would
+# fill PostgreSQL's lock table. For further keys, the INSERT itself waits. The number of locks is kept in the setting
+# `pgbus.announced`, so a rollback resets the number when it releases the locks.
 WAIT_TO_CREATE = Statement(
     sql="""
     WITH before AS MATERIALIZED (
@@ -32,7 +33,9 @@ WAIT_TO_CREATE = Statement(
     """
 )
 
-# With `patience` the insert that follows waits no longer for a creator who holds no such lock.
+# Take the same advisory locks as WAIT_TO_CREATE without waiting, and return the keys that were locked. `patience` sets
+# `lock_timeout`, which limits how long the following INSERT waits for a transaction that is creating the same semaphore
+# without an advisory lock.
 TRY_TO_CREATE = Statement(
     sql="""
     SELECT missing.key, set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)

@@ -10,7 +10,8 @@ HELD = Statement(
     """
 )
 
-# At pick-up: the slots that are there, with their lease started. What is missing here must not run.
+# Start the slot leases of jobs that are about to run. A job that is missing from the result has lost its slot and must
+# not run.
 START_LEASES = Statement(
     sql="""
     WITH mine AS (
@@ -28,7 +29,8 @@ START_LEASES = Statement(
     locks=("semaphore_slots",),
 )
 
-# With each beat, for the messages whose lease it has just renewed; waits for nobody.
+# Renew the slot leases of the jobs whose own leases the heartbeat has just renewed. Locked slots are skipped, so the
+# heartbeat never waits.
 RENEW = Statement(
     sql="""
     WITH mine AS (
@@ -39,7 +41,7 @@ RENEW = Statement(
         JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
         WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
           AND message.leased_until > statement_timestamp()
-          AND num_nonnulls(slot.leased_until) = 1 -- IS NOT NULL would offer the index of all that are leased
+          AND num_nonnulls(slot.leased_until) = 1 -- with IS NOT NULL, the planner might scan the index of all leased slots
         FOR NO KEY UPDATE OF slot SKIP LOCKED
     )
     UPDATE pgbus_semaphore_slots AS slot
@@ -49,7 +51,8 @@ RENEW = Statement(
     locks=("semaphore_slots",),
 )
 
-# Its message waits again, for its next attempt or a worker: waiting is not silence.
+# Clear the slot leases of jobs that wait for a worker or for their next attempt. A waiting job gets no heartbeats, so a
+# lease would expire and free the slot.
 STOP_LEASES = Statement(
     sql="""
     WITH mine AS (
@@ -67,7 +70,7 @@ STOP_LEASES = Statement(
     again=("semaphore_slots",),
 )
 
-# Of messages that are settled or parked; needs no semaphore.
+# Delete the slots of jobs that have ended or were parked. This does not need the semaphore's lock.
 FREE = Statement(
     sql="""
     WITH mine AS (
@@ -85,8 +88,8 @@ FREE = Statement(
     again=("semaphore_slots",),
 )
 
-# Taken away as they were seen. The message was locked before, or has no lease to be locked; a pick-up or a beat in
-# between has changed the lease, and the slot stays.
+# Delete slots whose lease is unchanged since the caller read it. The caller has already locked each job that had a lease.
+# If a worker started the job or a heartbeat arrived in the meantime, the lease differs and the slot is kept.
 FREE_SEEN = Statement(
     sql="""
     WITH mine AS (
@@ -113,7 +116,8 @@ FREE_SEEN = Statement(
     locks=("semaphore_slots",),
 )
 
-# A running holder that has not been heard of for its duration: presumed dead.
+# Find slots whose lease has expired, which suggests that the worker has died. No slot is returned during the first lease
+# period after PostgreSQL starts, so that workers have time to reconnect.
 SILENT = Statement(
     sql="""
     SELECT slot.message_id, slot.leased_until::text AS leased_until
@@ -130,12 +134,13 @@ OF_KEY = Statement(
     SELECT slot.message_id, slot.leased_until::text AS leased_until
     FROM pgbus_semaphore_slots AS slot
     WHERE slot.key = %(key)s::text
-    ORDER BY slot.message_id + 0 -- in no index, or all slots would be read by theirs
+    ORDER BY slot.message_id + 0 -- `+ 0` stops the planner from scanning all slots in primary key order
     LIMIT %(limit)s::int
     """
 )
 
-# One snapshot sees a message in exactly one place, or in none.
+# Read a page of slots and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss
+# a job that is moving between tables.
 UNOWNED = Statement(
     sql="""
     SELECT looked.message_id, looked.leased_until::text AS leased_until,
