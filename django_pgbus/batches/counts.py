@@ -12,12 +12,12 @@ from django_pgbus.batches import sql
 
 # From this many count rows on, merging them into the batch row is cheaper than summing them at every check.
 MANY_ROWS: Final = 100
-FOLD_ROWS: Final = 10_000  # count rows that one statement merges into the batch row
+MAX_FOLD_ROWS: Final = 10_000  # count rows that one statement merges into the batch row
 NONE: Final[Mapping[int, int]] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Standing:
+class BatchTotals:
     """The member counts of a batch, where `total = outstanding + succeeded + failed`."""
 
     id: int
@@ -72,21 +72,21 @@ def _count(
     return batches
 
 
-def standing(ids: Iterable[int]) -> list[Standing]:
+def standing(ids: Iterable[int]) -> list[BatchTotals]:
     """Return the member counts of these batches, read from one snapshot and without locking."""
-    return [Standing(**row._asdict()) for row in sql.STANDING.rows(ids=sorted(ids))]
+    return [BatchTotals(**row._asdict()) for row in sql.STANDING.rows(ids=sorted(ids))]
 
 
-def fold(id: int) -> Standing:
+def fold(id: int) -> BatchTotals:
     """
     Merge a batch's count rows into the batch row, and return the totals. The caller must have locked the batch.
 
     Locks: batches, batch_counts.
     """
     while True:
-        row = sql.FOLD.row(id=id, limit=FOLD_ROWS)
-        if row.rows < FOLD_ROWS:
-            return Standing(id=row.id, total=row.total, succeeded=row.succeeded, failed=row.failed)
+        row = sql.FOLD.row(id=id, limit=MAX_FOLD_ROWS)
+        if row.rows < MAX_FOLD_ROWS:
+            return BatchTotals(id=row.id, total=row.total, succeeded=row.succeeded, failed=row.failed)
 
 
 def lock_unfinished(ids: Sequence[int]) -> list[int]:

@@ -18,7 +18,7 @@ from django_pgbus.queues.stats import LIMIT, Count
 
 COUNTS: Final = 1_000  # count rows read per batch; workers merge them once there are 100
 MOST_MEMBERS: Final = 50
-MOST_BATCHES: Final = 50
+MAX_BATCHES: Final = 50
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,14 +120,14 @@ class Opened:
     finished_at: datetime | None
 
 
-def newest(before: int = 2**63 - 1, most: int = MOST_BATCHES) -> list[Opened]:
+def newest(before: int = 2**63 - 1, most: int = MAX_BATCHES) -> list[Opened]:
     """Return the newest batches whose id is less than `before`."""
     return [Opened(**row._asdict()) for row in stats_sql.NEWEST.rows(before=before, most=most)]
 
 
 def standing(ids: Iterable[int]) -> dict[int, BatchStats]:
     """Return the progress of these batches by batch id, read from one snapshot."""
-    return {row.id: _standing(row) for row in stats_sql.STANDING.rows(ids=sorted(ids), each=COUNTS)}
+    return {row.id: _batch_stats(row) for row in stats_sql.STANDING.rows(ids=sorted(ids), each=COUNTS)}
 
 
 def places(id: int) -> Places:
@@ -153,7 +153,7 @@ def dead(id: int, most: int = MOST_MEMBERS) -> list[DeadMember]:
     return [DeadMember(**row._asdict()) for row in stats_sql.DEAD.rows(id=id, most=most)]
 
 
-def _standing(row: Any) -> BatchStats:
+def _batch_stats(row: Any) -> BatchStats:
     more = row.rows > COUNTS
     return BatchStats(
         id=row.id,

@@ -8,7 +8,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 from django_pgbus.concurrency import sql
 
-BATCH: Final = 1000
+MAX_ROWS: Final = 1000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,14 +32,14 @@ class Park:
     dropped: str = ""
 
 
-class Gone(NamedTuple):
+class ParkResult(NamedTuple):
     """The result of a request to park a job: whether the job was discarded instead, and the id of its batch."""
 
     discarded: bool
     batch: int | None
 
 
-def park(parks: Iterable[Park]) -> dict[int, Gone]:
+def park(parks: Iterable[Park]) -> dict[int, ParkResult]:
     """
     Park claimed jobs without counting an attempt, and return the results by job id.
 
@@ -61,10 +61,10 @@ def park(parks: Iterable[Park]) -> dict[int, Gone]:
         raised=[int(one.fenced) for one in rows],
         dropped=[one.dropped for one in rows],
     )
-    return {id: Gone(discarded, batch) for id, discarded, batch in gone}
+    return {id: ParkResult(discarded, batch) for id, discarded, batch in gone}
 
 
-def make_due(queues: Sequence[str], limit: int = BATCH) -> tuple[set[str], set[str]]:
+def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> tuple[set[str], set[str]]:
     """
     Mark parked jobs whose scheduled time has passed as due, so that they can be promoted.
 

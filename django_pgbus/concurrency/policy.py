@@ -12,7 +12,7 @@ OnConflict = Literal["block", "discard", "raise"]
 
 ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
 DURATION: Final = timedelta(minutes=15)
-MOST: Final = 10_000  # largest allowed `to`; a higher limit would behave like no limit
+MAX_LIMIT: Final = 10_000  # largest allowed `to`; a higher limit would behave like no limit
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,8 +44,8 @@ def problem_of(limit: Limit) -> str | None:
     to: Any = limit.to
     key: Any = limit.key
     duration: Any = limit.duration
-    if isinstance(to, bool) or not isinstance(to, int) or not 1 <= to <= MOST:
-        return f"to must be an integer from 1 to {MOST:,}, got {to!r}"
+    if isinstance(to, bool) or not isinstance(to, int) or not 1 <= to <= MAX_LIMIT:
+        return f"to must be an integer from 1 to {MAX_LIMIT:,}, got {to!r}"
     if key is not None and not callable(key):
         return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
     if isinstance(duration, bool) or not isinstance(duration, (int, float, timedelta)):

@@ -25,7 +25,7 @@ ANNOUNCED: Final = 100  # per transaction; PostgreSQL's lock table is small and 
 UNLIMITED: Final = 2**31 - 1
 # Stop after this many consecutive rounds that promoted no job. Another transaction then holds the semaphores, and it
 # checks for free slots after its commit.
-IN_VAIN: Final = 3
+MAX_EMPTY_ROUNDS: Final = 3
 ROUNDS: Final = 20  # promotion rounds per call; the periodic sweep promotes any remaining jobs
 
 
@@ -43,7 +43,7 @@ class Terms:
     constraints: str | None = None
 
 
-TermsOf = Callable[[str, str], Terms]  # called with the task's path and the job's stored constraints
+LimitLookup = Callable[[str, str], Terms]  # called with the task's path and the job's stored constraints
 
 
 class Seen(NamedTuple):
@@ -56,24 +56,24 @@ class Seen(NamedTuple):
 # --- assigning slots ----------------------------------------------------------------------------------
 
 
-class Room(NamedTuple):
+class PromotableKey(NamedTuple):
     """A key with a parked job and a free slot. `created` is True if the key's semaphore row already exists."""
 
     terms: Terms
     created: bool
 
 
-def look(keys: Sequence[str], get_limit: TermsOf) -> dict[str, Room]:
+def look(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey]:
     """Return the keys that have both a parked job that is due and a free slot. Takes no lock."""
-    found: dict[str, Room] = {}
+    found: dict[str, PromotableKey] = {}
     for key, task, constraints, held, created in sql.LOOK.tuples(keys=sorted(keys)):
         terms = get_limit(task, constraints)
         if terms.to is None or held < terms.to:
-            found[key] = Room(terms, created)
+            found[key] = PromotableKey(terms, created)
     return found
 
 
-def promote(promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
+def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
     """
     Give free slots to the next parked jobs of these keys, move the jobs to their queues, and return the new rows.
 
@@ -93,7 +93,7 @@ def promote(promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
     return [row for _, rows in all_or_each(sorted(promotable), transition) for row in rows or ()]
 
 
-def promote_while_there_is_room(keys: Iterable[str], get_limit: TermsOf) -> list[Any]:
+def promote_while_there_is_room(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]:
     """Promote parked jobs of these keys while slots are free, and return the new rows. Takes the same locks as `promote`."""
     wanted = sorted(set(keys))
     rows: list[Any] = []
@@ -102,12 +102,12 @@ def promote_while_there_is_room(keys: Iterable[str], get_limit: TermsOf) -> list
     return rows
 
 
-def _promote_all(keys: Sequence[str], get_limit: TermsOf) -> list[Any]:
+def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
     rows: list[Any] = []
     empty_rounds = 0
     for _ in range(ROUNDS):
         promotable = look(keys, get_limit)
-        if not promotable or empty_rounds == IN_VAIN:
+        if not promotable or empty_rounds == MAX_EMPTY_ROUNDS:
             break
         try:
             moved = promote(promotable, get_limit)
@@ -122,7 +122,7 @@ def _promote_all(keys: Sequence[str], get_limit: TermsOf) -> list[Any]:
     return rows
 
 
-def _one_by_one(promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
+def _one_by_one(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
     rows: list[Any] = []
     for key, promotable_key in promotable.items():
         try:
@@ -134,7 +134,7 @@ def _one_by_one(promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]
     return rows
 
 
-def _let_in(locked: dict[str, int], promotable: Mapping[str, Room], get_limit: TermsOf) -> list[Any]:
+def _let_in(locked: dict[str, int], promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
     limits = [promotable[key].terms.to or UNLIMITED for key in locked]
     candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=AT_ONCE)
     candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
@@ -226,7 +226,7 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, dequ
 # --- leases of running jobs ---------------------------------------------------------------------------
 
 
-def least_duration() -> float:
+def min_lease_seconds() -> float:
     """Return the minimum length of a slot's lease in seconds: one job lease plus one heartbeat interval."""
     settings = get_settings()
     return settings.VISIBILITY_TIMEOUT + settings.beat_interval
@@ -238,7 +238,7 @@ def start_leases(ids: Sequence[int]) -> set[int]:
 
     Locks: semaphore_slots.
     """
-    return {id for (id,) in sql.START_LEASES.tuples(ids=list(ids), least=least_duration())} if ids else set()
+    return {id for (id,) in sql.START_LEASES.tuples(ids=list(ids), least=min_lease_seconds())} if ids else set()
 
 
 def renew_leases(deliveries: Sequence[Delivery]) -> None:
@@ -249,7 +249,7 @@ def renew_leases(deliveries: Sequence[Delivery]) -> None:
     """
     tasks = [delivery for delivery in deliveries if delivery.event is None]  # Event handlers never hold slots.
     if tasks:
-        sql.RENEW.count(**token_arrays(tasks), least=least_duration())
+        sql.RENEW.count(**token_arrays(tasks), least=min_lease_seconds())
 
 
 heartbeat.on_renewed.append(renew_leases)

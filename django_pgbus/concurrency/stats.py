@@ -2,8 +2,8 @@
 Read-only statistics about concurrency limits, for the admin, the metrics and the MCP tools.
 
 Counting stops at one million parked jobs or slots, and the returned `Count` shows whether there are more. A list of keys
-inspects at most `LOOKED_AT` slots per key, while `key()` inspects all slots of its key. Each function runs a fixed number
-of queries, regardless of the amount of data.
+inspects at most `MAX_INSPECTED_PER_KEY` slots per key, while `key()` inspects all slots of its key. Each function runs a
+fixed number of queries, regardless of the amount of data.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from enum import StrEnum
 from typing import Any, Final
 
 from django_pgbus.concurrency import stats_sql
-from django_pgbus.concurrency.policy import MOST
+from django_pgbus.concurrency.policy import MAX_LIMIT
 from django_pgbus.conf import get_settings
 from django_pgbus.queues.stats import Count
 
 LIMIT: Final = 1_000_000
-REACH: Final = 100_000  # parked jobs searched for the oldest due one; also the default count limit
+MAX_SCAN_ROWS: Final = 100_000  # parked jobs searched for the oldest due one; also the default count limit
 MOST_KEYS: Final = 100
-LOOKED_AT: Final = 1_000  # slots, and parked jobs, inspected for each key in a list
-MOST_HOLDERS: Final = 20  # slot holders listed for each key
+MAX_INSPECTED_PER_KEY: Final = 1_000  # slots, and parked jobs, inspected for each key in a list
+MAX_HOLDERS: Final = 20  # slot holders listed for each key
 WAITERS: Final = 10_000  # limit when counting the jobs parked for a uniqueness key, or ahead of a job
 
 
@@ -124,9 +124,9 @@ class SlotStats:
     leased_until: datetime | None
 
 
-def parked(limit: int = REACH) -> tuple[Parked, Parked]:
+def parked(limit: int = MAX_SCAN_ROWS) -> tuple[Parked, Parked]:
     """Return the counts of jobs waiting for a slot and of jobs waiting for a uniqueness key, each capped at `limit`."""
-    rows = stats_sql.PARKED.rows(limit=limit, reach=REACH)
+    rows = stats_sql.PARKED.rows(limit=limit, reach=MAX_SCAN_ROWS)
     found = {row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows}
     return found["semaphore"], found["key"]
 
@@ -154,11 +154,11 @@ def busiest(most: int = MOST_KEYS) -> list[KeyStats]:
 
 def key(stored: str) -> KeyStats | None:
     """Return the statistics of a key, given in its stored form, or None if no job holds or waits for one of its slots."""
-    (found,) = described([stored], MOST)
+    (found,) = described([stored], MAX_LIMIT)
     return found if found.slots or found.parked else None
 
 
-def described(stored: Sequence[str], max_inspected: int = LOOKED_AT) -> list[KeyStats]:
+def described(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_KEY) -> list[KeyStats]:
     """
     Return the statistics of these keys in the given order, including unused keys.
 
@@ -166,7 +166,7 @@ def described(stored: Sequence[str], max_inspected: int = LOOKED_AT) -> list[Key
     """
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
     holders: dict[str, list[Holder]] = defaultdict(list)
-    for row in stats_sql.HOLDERS.rows(keys=list(stored), each=MOST_HOLDERS, lease=lease):
+    for row in stats_sql.HOLDERS.rows(keys=list(stored), each=MAX_HOLDERS, lease=lease):
         holders[row.key].append(Holder(message=row.message_id, lease=Lease(row.lease), in_line=row.in_line))
     rows = stats_sql.KEYS.rows(keys=list(stored), limit=LIMIT, looked_at=max_inspected, lease=lease)
     return [_key(row, holders[row.key]) for row in rows]

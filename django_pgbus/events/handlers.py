@@ -97,7 +97,7 @@ def subscribe(
         raise InvalidHandler('subscribe() needs at least one topic pattern, as in @subscribe("orders.#").')
     if callable(patterns[0]):
         raise InvalidHandler('subscribe() needs parentheses and a pattern: @subscribe("orders.#").')
-    texts = tuple(dict.fromkeys(compiled(pattern).text for pattern in patterns))
+    unique_patterns = tuple(dict.fromkeys(compiled(pattern).text for pattern in patterns))
 
     def declare(target: F) -> F:
         path = _checked_path(target)
@@ -115,7 +115,7 @@ def subscribe(
         handler = Handler(
             path=path,
             target=target,
-            patterns=texts,
+            patterns=unique_patterns,
             queue=event_queue(queue_name),
             priority=_checked_priority(priority),
             idempotent=_checked_flag("idempotent", idempotent),
@@ -132,7 +132,7 @@ def subscribe(
     return declare
 
 
-def called(target: Any) -> Callable[..., Any]:
+def as_callable(target: Any) -> Callable[..., Any]:
     """Return the function to call with an event. For a class, that function creates a new instance for every event."""
     if not inspect.isclass(target):
         function: Callable[..., Any] = target
@@ -165,13 +165,13 @@ def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
     path does not lead to a handler.
     """
     found = imported(path, "handler")
-    handler = handlers.get(path) or renamed(found)
+    handler = handlers.get(path) or handler_for_target(found)
     if handler is None or not callable(found):
         raise ImportError(
             f"The handler {path} cannot be run: the {type(found).__name__} at that path is not subscribed to any topic. "
             'Was its @subscribe("...") decorator removed?'
         )
-    return handler, called(found)
+    return handler, as_callable(found)
 
 
 def handler_at(path: str) -> Handler | None:
@@ -182,7 +182,7 @@ def handler_at(path: str) -> Handler | None:
         return None
 
 
-def renamed(found: Any) -> Handler | None:
+def handler_for_target(found: Any) -> Handler | None:
     """Return the handler that was declared with this function or class, or None if there is no such handler."""
     return next((handler for handler in handlers.values() if handler.target is found), None)
 
@@ -211,7 +211,7 @@ def _checked_path(target: Any) -> str:
     if is_class and not callable(getattr(target, "handle", None)):
         raise InvalidHandler(f"{path} has no method `handle(self, event)`.")
     if error := (call_error(target, 0) or call_error(target.handle, 2)) if is_class else call_error(target, 1):
-        rule = "is handler_class without arguments and its `handle` takes one event" if is_class else "takes one event"
+        rule = "class must take no constructor arguments, and its `handle` method " if is_class else ""
         raise InvalidHandler(f"{path} has the wrong signature: {error}. A handler {rule}must take one event.")
     if inspect.isgeneratorfunction(_function(target)) or inspect.isasyncgenfunction(_function(target)):
         raise InvalidHandler(

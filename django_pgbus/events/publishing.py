@@ -29,7 +29,7 @@ from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_priority
 
 CHUNK: Final = 500
-LONGEST: Final = 1e9
+MAX_DELAY_SECONDS: Final = 1e9
 
 
 def publish(
@@ -132,15 +132,17 @@ def _publish(
     options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
     tail = f',"headers":{_headers(headers, correlation_id)}}}'
     if not tracing.hooks:
-        return _sent(ids, pairs, tail, options)
+        return _store_and_signal(ids, pairs, tail, options)
     one = len(pairs) == 1
     topic = pairs[0][0] if one or len({topic for topic, _ in pairs}) == 1 else ""
     about = tracing.Sending(operation="publish", destination=topic, count=len(pairs), id=str(ids[0]) if one else "")
     with tracing.sending(about):
-        return _sent(ids, pairs, tracing.carried(tail, about.headers), options)
+        return _store_and_signal(ids, pairs, tracing.carried(tail, about.headers), options)
 
 
-def _sent(ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, options: Mapping[str, Any]) -> list[int]:
+def _store_and_signal(
+    ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, options: Mapping[str, Any]
+) -> list[int]:
     """Store the events and send a signal for each. `tail` is the end of each event's JSON document, with the headers."""
     bodies = [f'{{"payload":{body}{tail}' for _, body in pairs]
     topics = [topic for topic, _ in pairs]
@@ -225,7 +227,7 @@ def _checked_delay(value: object) -> timedelta | None:
     if value is None:
         return None
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < LONGEST:
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < MAX_DELAY_SECONDS:
         raise ValueError(
             f"delay must be a number of seconds or a timedelta, at least 0 and under 1e9 seconds, got {short_repr(value)}."
         )

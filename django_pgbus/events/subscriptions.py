@@ -11,12 +11,12 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.events import sql
-from django_pgbus.events.handlers import Handler, handler_at, handlers, renamed
+from django_pgbus.events.handlers import Handler, handler_at, handler_for_target, handlers
 from django_pgbus.events.topics import compiled
 from django_pgbus.postgres import retrying
 
-MOST: Final = 10_000
-PATIENCE: Final = "250ms"
+MAX_SUBSCRIPTIONS: Final = 10_000
+STARTUP_LOCK_TIMEOUT: Final = "250ms"
 
 
 def declare(declared: Iterable[Handler] | None = None, *, patience: str | None = None) -> int:
@@ -40,7 +40,7 @@ def declare(declared: Iterable[Handler] | None = None, *, patience: str | None =
 
     def transition() -> None:
         with transaction.atomic(using=database()):
-            old_paths = [] if declared is not None else _with_another_name()
+            old_paths = [] if declared is not None else _renamed_paths()
             sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], patience=patience)
             sql.DROP_OTHERS.count(handlers=paths, patterns=[pattern.text for pattern in patterns])
             sql.DECLARE.count(
@@ -69,21 +69,21 @@ def declare_at_start() -> int:
 
     Locks: subscriptions.
     """
-    return declare(patience=PATIENCE)
+    return declare(patience=STARTUP_LOCK_TIMEOUT)
 
 
-def _with_another_name() -> list[str]:
-    return [path for path in sorted({row.handler for row in stored()} - handlers.keys()) if _has_another_name(path)]
+def _renamed_paths() -> list[str]:
+    return [path for path in sorted({row.handler for row in stored()} - handlers.keys()) if _is_renamed(path)]
 
 
-def _has_another_name(path: str) -> bool:
+def _is_renamed(path: str) -> bool:
     """Return whether `path`, in an already imported module, is an alias of a handler declared under another path."""
     names = path.split(".")
     for cut in range(len(names) - 1, 0, -1):
         if (found := sys.modules.get(".".join(names[:cut]))) is not None:
             for name in names[cut:]:
                 found = getattr(found, name, None)
-            return renamed(found) is not None
+            return handler_for_target(found) is not None
     return False
 
 
@@ -113,4 +113,4 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
 
 def stored() -> list[Any]:
     """Return up to 10,000 stored subscriptions, ordered by handler and pattern."""
-    return sql.SUBSCRIPTIONS.rows(limit=MOST)
+    return sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)

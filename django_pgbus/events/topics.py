@@ -41,7 +41,7 @@ def check_topic(topic: object) -> str:
         raise InvalidTopic(f"topic must be a string, got {type(topic).__name__}.")
     text = str.__str__(topic)  # for a string enum member, this gives the value
     if problem := _problem(text):
-        raise InvalidTopic(f"The topic {_shown(text)} {problem}.")
+        raise InvalidTopic(f"The topic {_quoted(text)} {problem}.")
     return text
 
 
@@ -57,7 +57,7 @@ def _compiled(pattern: str) -> Pattern:
     words = pattern.split(".")
     if problem := _problem(".".join("x" if word in {ONE, ANY} else word for word in words), pattern):
         raise InvalidTopic(
-            f"The pattern {_shown(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
+            f"The pattern {_quoted(pattern)} {problem}. A whole word may also be '*' (one word) or '#' (zero or more)."
         )
     words = [word for nth, word in enumerate(words) if not (nth and word == ANY == words[nth - 1])]
     wild = [nth for nth, word in enumerate(words) if word in {ONE, ANY}]
@@ -66,7 +66,7 @@ def _compiled(pattern: str) -> Pattern:
         text=pattern,
         prefix=".".join(words[:first]),
         suffix=".".join(words[last + 1 :]),
-        regex="^" + "".join(_part(word) for word in words) + "$",
+        regex="^" + "".join(_word_regex(word) for word in words) + "$",
     )
 
 
@@ -102,7 +102,7 @@ def lookups(topic: str) -> tuple[str, str]:
     return " ".join(prefixes), " ".join(suffixes)
 
 
-def _part(word: str) -> str:
+def _word_regex(word: str) -> str:
     # Without capturing groups, PostgreSQL can match with its faster DFA engine alone.
     return {ONE: r"\.[^.]+", ANY: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
@@ -121,9 +121,9 @@ def _wrong_word(text: str) -> str | None:
     if "" in words:
         return "has an empty word (it starts or ends with a dot, or has two dots in a row)"
     if wrong := next((word for word in words if not _WORD.fullmatch(word)), None):
-        return f"contains the invalid word {_shown(wrong)}. Words may contain only {_ALLOWED}"
+        return f"contains the invalid word {_quoted(wrong)}. Words may contain only {_ALLOWED}"
     return None
 
 
-def _shown(text: str) -> str:
+def _quoted(text: str) -> str:
     return ascii(text if len(text) <= 60 else text[:57] + "...")

@@ -50,7 +50,7 @@ class Claim:
         return self.event, self.handler
 
 
-class Completed:
+class CompletedCache:
     """
     An in-memory cache of recently completed claims. It saves queries, and correctness does not depend on it.
 
@@ -85,7 +85,7 @@ class Completed:
             self._until.clear()
 
 
-completed: Final = Completed()
+completed: Final = CompletedCache()
 
 
 def key_of(delivery: Delivery) -> Key:
@@ -116,7 +116,7 @@ def take(deliveries: Sequence[Delivery]) -> set[int]:
     """
     if not deliveries:
         return set()
-    return {id for (id,) in sql.TAKE.tuples(**_named(deliveries), lease=_lease())}
+    return {id for (id,) in sql.TAKE.tuples(**_claim_arrays(deliveries), lease=_lease())}
 
 
 def complete(deliveries: Sequence[Delivery]) -> set[int]:
@@ -125,7 +125,7 @@ def complete(deliveries: Sequence[Delivery]) -> set[int]:
 
     Locks: processed_events.
     """
-    return {id for (id,) in sql.COMPLETE.tuples(**_named(deliveries))} if deliveries else set()
+    return {id for (id,) in sql.COMPLETE.tuples(**_claim_arrays(deliveries))} if deliveries else set()
 
 
 def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
@@ -136,7 +136,7 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
 
     Locks: processed_events.
     """
-    return {id for (id,) in sql.RELEASE.tuples(**_pairs(pairs))} if pairs else set()
+    return {id for (id,) in sql.RELEASE.tuples(**_holder_arrays(pairs))} if pairs else set()
 
 
 def stamp(deliveries: Sequence[Delivery]) -> None:
@@ -160,11 +160,11 @@ def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:
         sql.COUNT_SKIPPED.count(reasons=[reason for reason, _ in rows], handlers=[handler for _, handler in rows])
 
 
-def _pairs(pairs: Sequence[tuple[int, int]]) -> dict[str, list[int]]:
+def _holder_arrays(pairs: Sequence[tuple[int, int]]) -> dict[str, list[int]]:
     return {"ids": [id for id, _ in pairs], "deliveries": [delivery for _, delivery in pairs]}
 
 
-def _named(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
+def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
     return {
         "events": [delivery.event for delivery in deliveries],
         "handlers": [delivery.task for delivery in deliveries],

@@ -16,13 +16,13 @@ from django_pgbus.conf import get_settings
 from django_pgbus.idempotency import stats_sql
 from django_pgbus.queues.stats import LIMIT, Count
 
-MOST_CLAIMS: Final = 50
+MAX_CLAIMS: Final = 50
 MOST_TOPICS: Final = 50
-REACH: Final = 10_000  # a text search reads at most this many rows
+MAX_SEARCHED_ROWS: Final = 10_000  # a text search reads at most this many rows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Counts:
+class ClaimCounts:
     """The number of claims in each state. `running` claims have a valid lease, and `silent` claims have an expired one."""
 
     running: Count
@@ -67,23 +67,23 @@ class Unrouted:
     last_at: datetime
 
 
-def counts() -> Counts:
+def counts() -> ClaimCounts:
     """Return the number of claims in each state."""
     row = stats_sql.COUNTS.row(limit=LIMIT, lease=_lease())
     more = row.pending > LIMIT
-    return Counts(
+    return ClaimCounts(
         running=Count(min(row.pending - row.silent, LIMIT), more),
         silent=Count(min(row.silent, LIMIT), more),
         completed=Count(min(row.completed, LIMIT), row.completed > LIMIT),
     )
 
 
-def claims(text: str = "", most: int = MOST_CLAIMS) -> list[ClaimStats]:
+def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the pending claims, then the most recently completed ones, whose handler path contains `text`."""
-    return _claims(stats_sql.CLAIMS.rows(text=text.lower(), reach=REACH, most=most, lease=_lease()))
+    return _claims(stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease()))
 
 
-def claims_of(event: UUID, most: int = MOST_CLAIMS) -> list[ClaimStats]:
+def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the claims on one event, ordered by handler path."""
     return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease()))
 

@@ -17,8 +17,8 @@ from django_pgbus.postgres.lock_timeout import wait_at_most
 from django_pgbus.queues.message import Delivery
 
 MOST: Final = 500  # distinct (task, queue) pairs that are tracked between two writes
-PATIENCE: Final = "100ms"  # how long a write waits if the table is locked
-OTHER: Final = ("", "", False)  # collects the runs of all pairs beyond `MOST`
+WRITE_LOCK_TIMEOUT: Final = "100ms"  # how long a write waits if the table is locked
+OVERFLOW_PAIR: Final = ("", "", False)  # collects the runs of all pairs beyond `MOST`
 
 Pair = tuple[str, str, bool]  # queue, task path, and whether the task is an event handler
 
@@ -34,10 +34,10 @@ class Verdict(IntEnum):
     HANDED_BACK = 5
 
 
-LAST_OF_A_RUN: Final = int(Verdict.SNOOZED)  # durations are not recorded for the outcomes after this one
+LAST_TIMED_OUTCOME: Final = int(Verdict.SNOOZED)  # durations are not recorded for the outcomes after this one
 
 
-class Count:
+class RunSums:
     """The outcome counts and duration histograms of one (task, queue) pair."""
 
     __slots__ = ("longest", "numbers", "run", "run_seconds", "wait", "wait_seconds")
@@ -58,7 +58,7 @@ class Tally:
     """
 
     def __init__(self) -> None:
-        self._counts: dict[Pair, Count] = {}
+        self._counts: dict[Pair, RunSums] = {}
 
     def __len__(self) -> int:
         return len(self._counts)
@@ -72,7 +72,7 @@ class Tally:
         pair = (delivery.level.queue, delivery.task, delivery.event is not None)
         count = self._counts.get(pair) or self._new(pair)
         count.numbers[outcome] += 1
-        if ran_for is None or outcome > LAST_OF_A_RUN:
+        if ran_for is None or outcome > LAST_TIMED_OUTCOME:
             return
         count.run_seconds += ran_for
         count.run[bisect_left(BOUNDS, ran_for)] += 1
@@ -84,10 +84,10 @@ class Tally:
             count.wait_seconds += waited
             count.wait[bisect_left(BOUNDS, waited)] += 1
 
-    def _new(self, pair: Pair) -> Count:
+    def _new(self, pair: Pair) -> RunSums:
         if len(self._counts) >= MOST:
-            pair = OTHER
-        return self._counts.setdefault(pair, Count())
+            pair = OVERFLOW_PAIR
+        return self._counts.setdefault(pair, RunSums())
 
     def write(self) -> int:
         """
@@ -101,15 +101,15 @@ class Tally:
         if not self._counts:
             return 0
         with transaction.atomic(using=database()):
-            wait_at_most(PATIENCE)  # Statistics must not block the worker if the table is locked.
+            wait_at_most(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
             written = sql.COUNT.count(**_columns(self._counts))
             self._counts = {}
         return written
 
 
-def _columns(counts: dict[Pair, Count]) -> dict[str, Any]:
+def _columns(counts: dict[Pair, RunSums]) -> dict[str, Any]:
     queues, tasks, events = zip(*counts, strict=True)
-    rows: Sequence[Count] = list(counts.values())
+    rows: Sequence[RunSums] = list(counts.values())
     by_outcome = list(zip(*(row.numbers for row in rows), strict=True))
     return {
         "queues": texts(queues),

@@ -30,9 +30,9 @@ __all__ = [
     "totals",
 ]
 
-MOST_QUEUES: Final = 1000
-REACH: Final = 100_000  # `totals()` reads at most this many rows of each kind
-SLOWEST_OF: Final = 1000  # order="slowest" ranks only this many tasks, chosen by their average run time
+MAX_QUEUES: Final = 1000
+MAX_TOTAL_ROWS: Final = 100_000  # `totals()` reads at most this many rows of each kind
+SLOWEST_CANDIDATES: Final = 1000  # order="slowest" ranks only this many tasks, chosen by their average run time
 ORDERS: Final = ("run_seconds", "slowest", "failures", "number")
 
 
@@ -148,7 +148,7 @@ def totals(most: int = 500) -> list[Runs]:
 
     The counts never decrease, except that a (task, queue) pair is deleted after a year without runs.
     """
-    return _runs(stats_sql.TOTALS.rows(reach=REACH, most=most))
+    return _runs(stats_sql.TOTALS.rows(reach=MAX_TOTAL_ROWS, most=most))
 
 
 def overall(window: Window, task: str = "", queue: str = "") -> Runs:
@@ -167,7 +167,7 @@ def by_task(window: Window, most: int = 50, order: str = "run_seconds", task: st
         raise ValueError(f"order must be one of {', '.join(ORDERS)}, got {order!r}.")
     if order != "slowest":
         return _grouped(window, by_task=True, task=task, queue=queue, order=order, most=most)
-    found = _grouped(window, by_task=True, task=task, queue=queue, order="average", most=max(most, SLOWEST_OF))
+    found = _grouped(window, by_task=True, task=task, queue=queue, order="average", most=max(most, SLOWEST_CANDIDATES))
     return sorted(found, key=lambda runs: -(runs.run_percentile(0.95) or 0.0))[:most]
 
 
@@ -194,7 +194,7 @@ def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
 
 def rates(seconds: int = 300) -> dict[str, float]:
     """Return each queue's runs per second over the last `seconds`. The start is rounded down to a whole minute."""
-    return {row.queue: row.rate for row in stats_sql.RATES.rows(span=f"{seconds} seconds", most=MOST_QUEUES)}
+    return {row.queue: row.rate for row in stats_sql.RATES.rows(span=f"{seconds} seconds", most=MAX_QUEUES)}
 
 
 def _grouped(

@@ -8,9 +8,9 @@ from django_pgbus.insights import sql
 
 BATCH: Final = 10_000
 MINUTES_FOR: Final = "2 hours"
-TEN_MINUTES_FOR: Final = "26 hours"
-HOURS_FOR: Final = "8 days"
-TOTALS_FOR: Final = "366 days"  # since the last run of a (task, queue) pair
+TEN_MINUTE_RETENTION: Final = "26 hours"
+HOUR_RETENTION: Final = "8 days"
+TOTAL_RETENTION: Final = "366 days"  # since the last run of a (task, queue) pair
 
 
 def sum_written() -> int:
@@ -37,12 +37,12 @@ def sum_ten_minutes() -> int:
 
     Locks: run_counts (SKIP LOCKED).
     """
-    return _roll_up("ten_minutes", "hour", span="1 hour", age=TEN_MINUTES_FOR)
+    return _roll_up("ten_minutes", "hour", span="1 hour", age=TEN_MINUTE_RETENTION)
 
 
 def purge_hours() -> int:
     """Delete hourly rows older than eight days, and return the number deleted. Locks: run_counts (SKIP LOCKED)."""
-    return sql.FORGET.count(resolution="hour", age=HOURS_FOR, limit=BATCH)
+    return sql.FORGET.count(resolution="hour", age=HOUR_RETENTION, limit=BATCH)
 
 
 def purge_totals() -> int:
@@ -51,7 +51,7 @@ def purge_totals() -> int:
 
     Locks: run_counts (SKIP LOCKED).
     """
-    return sql.FORGET.count(resolution="total", age=TOTALS_FOR, limit=BATCH)
+    return sql.FORGET.count(resolution="total", age=TOTAL_RETENTION, limit=BATCH)
 
 
 def _roll_up(finer: str, coarser: str, *, span: str, age: str) -> int:

@@ -20,7 +20,7 @@ class Wanted(NamedTuple):
     queue: str
 
 
-class Holder(NamedTuple):
+class KeyHolder(NamedTuple):
     """A uniqueness key, with the id and the delivery number of the job that holds it."""
 
     key: str
@@ -88,12 +88,12 @@ def holders(keys: Sequence[str]) -> dict[str, int]:
     return dict(sql.HOLDERS.tuples(keys=list(keys)))
 
 
-def silent(keys: Sequence[str], lease: float) -> list[Holder]:
+def silent(keys: Sequence[str], lease: float) -> list[KeyHolder]:
     """Return the holders of these `while_executing` keys that have no valid lease. Other jobs may take over their keys."""
-    return [Holder(*row) for row in sql.SILENT.tuples(keys=list(keys), lease=f"{lease} seconds")] if keys else []
+    return [KeyHolder(*row) for row in sql.SILENT.tuples(keys=list(keys), lease=f"{lease} seconds")] if keys else []
 
 
-def take_away(expired: Sequence[Holder]) -> list[str]:
+def take_away(expired: Sequence[KeyHolder]) -> list[str]:
     """Free the keys of runs that have lost their lease, and return the freed keys. Locks: uniqueness_keys."""
     if not expired:
         return []

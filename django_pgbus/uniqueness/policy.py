@@ -38,10 +38,10 @@ def problem_of(unique: Unique) -> str | None:
     key: Any = unique.key
     if key is not None and not callable(key):
         return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
-    return _not_among("strategy", unique.strategy, STRATEGIES) or _not_among(
+    return _choice_error("strategy", unique.strategy, STRATEGIES) or _choice_error(
         "on_conflict", unique.on_conflict, ON_CONFLICT
     )
 
 
-def _not_among(name: str, value: Any, allowed: tuple[str, ...]) -> str | None:
+def _choice_error(name: str, value: Any, allowed: tuple[str, ...]) -> str | None:
     return None if value in allowed else f"{name} must be one of {', '.join(map(repr, allowed))}, got {value!r}"

@@ -17,7 +17,7 @@ from django_pgbus.uniqueness import stats_sql
 
 LIMIT: Final = 1_000_000
 REACH: Final = 100_000  # a lower count limit, for callers that need a fast answer
-MOST_KEYS: Final = 100
+MAX_KEYS: Final = 100
 UNTIL_FINISHED: Final = "until_finished"
 
 
@@ -54,7 +54,7 @@ def total(limit: int | None = None) -> Count:
     return Count(min(number, most), number > most)
 
 
-def locks(search: str = "", most: int = MOST_KEYS) -> list[LockStats]:
+def locks(search: str = "", most: int = MAX_KEYS) -> list[LockStats]:
     """Return the keys that have been held longest, or only the key whose original or stored form equals `search`."""
     if not search:
         wanted = [row.key for row in stats_sql.OLDEST.rows(most=most)]

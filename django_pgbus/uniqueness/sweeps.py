@@ -9,7 +9,7 @@ from django.db import transaction
 from django_pgbus.conf import database
 from django_pgbus.uniqueness import sql
 
-BATCH: Final = 1000
+MAX_ROWS: Final = 1000
 
 
 def reap_keys(after: str) -> tuple[str, list[str]]:
@@ -21,8 +21,8 @@ def reap_keys(after: str) -> tuple[str, list[str]]:
 
     Locks: uniqueness_keys (SKIP LOCKED).
     """
-    scanned = sql.UNOWNED.rows(after=after, limit=BATCH)
-    return scanned[-1].key if len(scanned) == BATCH else "", reap([row.key for row in scanned if row.unowned])
+    scanned = sql.UNOWNED.rows(after=after, limit=MAX_ROWS)
+    return scanned[-1].key if len(scanned) == MAX_ROWS else "", reap([row.key for row in scanned if row.unowned])
 
 
 def reap(keys: list[str]) -> list[str]:
