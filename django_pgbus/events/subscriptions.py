@@ -19,7 +19,7 @@ MAX_SUBSCRIPTIONS: Final = 10_000
 STARTUP_LOCK_TIMEOUT: Final = "250ms"
 
 
-def declare(declared: Iterable[Handler] | None = None, *, patience: str | None = None) -> int:
+def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | None = None) -> int:
     """
     Store the subscriptions of the given handlers (by default, all loaded handlers) and return their number.
 
@@ -27,7 +27,7 @@ def declare(declared: Iterable[Handler] | None = None, *, patience: str | None =
     to another service that shares the database. When all loaded handlers are declared, subscriptions under the old path
     of a renamed handler are removed, since the handler would otherwise receive each event twice.
 
-    `patience` sets PostgreSQL's `lock_timeout`. If a subscription stays locked for longer, the database error is raised.
+    `lock_timeout` is a duration such as "250ms". If a subscription stays locked for longer, the database error is raised.
 
     Locks: subscriptions.
     """
@@ -41,7 +41,7 @@ def declare(declared: Iterable[Handler] | None = None, *, patience: str | None =
     def transition() -> None:
         with transaction.atomic(using=database()):
             old_paths = [] if declared is not None else _renamed_paths()
-            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], patience=patience)
+            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], patience=lock_timeout)
             sql.DROP_OTHERS.count(handlers=paths, patterns=[pattern.text for pattern in patterns])
             sql.DECLARE.count(
                 patterns=[pattern.text for pattern in patterns],
@@ -69,7 +69,7 @@ def declare_at_start() -> int:
 
     Locks: subscriptions.
     """
-    return declare(patience=STARTUP_LOCK_TIMEOUT)
+    return declare(lock_timeout=STARTUP_LOCK_TIMEOUT)
 
 
 def _renamed_paths() -> list[str]:

@@ -165,7 +165,10 @@ def test_the_slowest_is_so_by_its_percentile_and_not_by_one_run():
 
 
 def test_an_unknown_order_is_refused_before_it_is_asked():
-    with CaptureQueriesContext(connection) as asked, pytest.raises(ValueError, match="'wait' is none of"):
+    with (
+        CaptureQueriesContext(connection) as asked,
+        pytest.raises(ValueError, match="order must be one of .* got 'wait'"),
+    ):
         by_task(Window.HOUR, order="wait")
     assert not asked.captured_queries
 
