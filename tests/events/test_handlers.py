@@ -136,7 +136,7 @@ def test_a_module_that_is_loaded_again_declares_again():
 
 
 def test_without_a_pattern_or_without_parentheses():
-    refused(lambda: subscribe(), "needs at least one pattern")
+    refused(lambda: subscribe(), "needs at least one topic pattern")
     refused(lambda: subscribe(lambda_handler()), r'needs parentheses and a pattern: @subscribe\("orders.#"\)')
 
 
@@ -145,9 +145,9 @@ def test_without_a_pattern_or_without_parentheses():
     [
         ("", "is empty"),
         ("a..b", "has an empty word"),
-        ("a.b*", "has the word"),
-        (["a", "b"], "not a list"),
-        (5, "not a int"),
+        ("a.b*", "contains the invalid word"),
+        (["a", "b"], "got list"),
+        (5, "got int"),
     ],
 )
 def test_a_pattern_that_is_none(pattern, sentence):
@@ -169,8 +169,8 @@ def test_a_pattern_that_is_none(pattern, sentence):
         ({"priority": "1"}, "priority must be"),
         ({"priority": True}, "priority must be"),
         ({"priority": None}, "priority must be"),
-        ({"idempotent": 1}, "idempotent is True or False, not 1"),
-        ({"idempotent": None}, "idempotent is True or False"),
+        ({"idempotent": 1}, "idempotent must be True or False, got 1"),
+        ({"idempotent": None}, "idempotent must be True or False"),
         ({"max_attempts": 0}, "max_attempts must be a positive integer"),
         ({"max_attempts": True}, "max_attempts must be"),
         ({"max_attempts": 2.0}, "max_attempts must be"),
@@ -190,7 +190,7 @@ def test_what_is_declared_wrongly(given, sentence):
 
 
 def test_what_workers_could_not_find():
-    refused(lambda: subscribe("a")(lambda_handler()), "Workers cannot import lambda_handler.<locals>.handler: write")
+    refused(lambda: subscribe("a")(lambda_handler()), "Workers cannot import lambda_handler.<locals>.handler: define")
     refused(lambda: subscribe("a")(lambda event: None), "Workers cannot import .*<lambda>")
     script = top(lambda_handler())
     script.__module__ = "__main__"
@@ -207,9 +207,9 @@ def test_what_is_no_handler():
     class Instance:
         def __call__(self, event): ...
 
-    refused(lambda: subscribe("a")(a_task), "a_task is a task. A handler is a plain function that takes an event")
+    refused(lambda: subscribe("a")(a_task), "a_task is a task. Subscribe a plain function that takes an event")
     for value in (None, 5, "text", Instance(), functools.partial(note, 1), print, note.__get__(1)):
-        refused(lambda value=value: subscribe("a")(value), "takes a function or a class with a method `handle`, not")
+        refused(lambda value=value: subscribe("a")(value), "expects a function or a class with a `handle` method, got")
 
 
 def test_what_does_not_take_one_event():
@@ -223,7 +223,10 @@ def test_what_does_not_take_one_event():
     def named(*, event): ...
 
     for function in (none, two, named):
-        refused(lambda function=function: subscribe("a")(function), "A handler takes one event; .* cannot be called so")
+        refused(
+            lambda function=function: subscribe("a")(function),
+            "has the wrong signature: .* A handler must take one event",
+        )
 
     @top
     def optional(event, more=None): ...
@@ -266,7 +269,8 @@ def test_classes_that_cannot_be_handlers():
         refused(lambda made=made: subscribe("a")(made), r"has no method `handle\(self, event\)`")
     for made in (Needy, Taking, Static):
         refused(
-            lambda made=made: subscribe("a")(made), "A handler is made without arguments and its `handle` takes one"
+            lambda made=made: subscribe("a")(made),
+            "must take no constructor arguments, and its `handle` method must take one",
         )
     refused(lambda: subscribe("a", transactional=True)(Transactional), "An async function cannot be transactional")
 
@@ -286,7 +290,7 @@ def test_what_would_make_a_generator_and_run_nothing():
             yield
 
     for made in (generates, agenerates, Generates):
-        refused(lambda made=made: subscribe("a")(made), "contains a yield: calling it would")
+        refused(lambda made=made: subscribe("a")(made), "contains a yield, so calling it would")
 
 
 def test_two_of_them_on_one_handler():
@@ -307,9 +311,7 @@ def test_two_of_them_on_one_handler():
         def handler(event): ...
 
     for make in (stacked, with_one_between):
-        with pytest.raises(
-            InvalidHandler, match=r"handler is subscribed twice\. Give one subscribe\(\) all its patterns"
-        ):
+        with pytest.raises(InvalidHandler, match=r"handler is subscribed twice\. Pass all of its patterns to a single"):
             make()
         declared.handlers.clear()
 
@@ -462,7 +464,10 @@ class TestRunning:
             assert (type(outcome), outcome.reason) == (PutOff, "retry")
             error = json.loads(outcome.error)
             assert error["exception"] == f"{InvalidPayload.__module__}.InvalidPayload"
-            assert 'The stored event has not the shape {"payload": ..., "headers": {...}}.' in error["traceback"]
+            assert (
+                'The stored event is malformed: expected the form {"payload": ..., "headers": {...}}.'
+                in error["traceback"]
+            )
         assert seen == []
 
     def test_headers_of_any_kind_give_a_correlation_id_that_is_a_text(self):
@@ -496,12 +501,12 @@ def in_module(module, function):
     [
         ("nowhere.at.all", "The handler nowhere.at.all cannot be imported: no module named 'nowhere'"),
         (f"{__name__}.gone", f"The handler {__name__}.gone cannot be imported: .* has no 'gone'"),
-        ("tests.events.examples.seen", "there is a list that is not subscribed to anything. Was @subscribe"),
-        ("tests.events.examples.shouting", "there is a function that is not subscribed to anything"),
-        ("tests.jobs.noop", "that is not subscribed to anything"),
+        ("tests.events.examples.seen", "the list at that path is not subscribed to any topic. Was its @subscribe"),
+        ("tests.events.examples.shouting", "the function at that path is not subscribed to any topic"),
+        ("tests.jobs.noop", "at that path is not subscribed to any topic"),
         ("", "is not the path of a handler"),
         ("no spaces.please", "is not the path of a handler"),
-        ("tests.events.examples.Notes.handle", "there is a function that is not subscribed to anything"),
+        ("tests.events.examples.Notes.handle", "the function at that path is not subscribed to any topic"),
     ],
 )
 def test_a_handler_that_is_gone_is_a_failed_attempt_with_a_sentence(path, sentence):

@@ -191,17 +191,17 @@ def test_the_worst_of_them_end_in_postgresql_too():
         ("orders.", "has an empty word"),
         (".orders", "has an empty word"),
         ("a..b", "has an empty word"),
-        ("a b", "has the word 'a b'"),
-        ("orders. paid", "has the word ' paid'"),
-        ("orders.created\n", r"has the word 'created\\n'"),
-        ("orders/created", "has the word 'orders/created'"),
-        ("orders.ord*", r"has the word 'ord\*'"),
-        ("orders.#x", "has the word '#x'"),
-        ("orders.**", r"has the word '\*\*'"),
-        ("bücher", r"has the word 'b\\xfccher'"),
-        ("orders.٣", r"has the word '\\u0663'"),
-        ("a\x00b", r"has the word 'a\\x00b'"),
-        ("a.\udc80", r"has the word '\\udc80'"),
+        ("a b", "contains the invalid word 'a b'"),
+        ("orders. paid", "contains the invalid word ' paid'"),
+        ("orders.created\n", r"contains the invalid word 'created\\n'"),
+        ("orders/created", "contains the invalid word 'orders/created'"),
+        ("orders.ord*", r"contains the invalid word 'ord\*'"),
+        ("orders.#x", "contains the invalid word '#x'"),
+        ("orders.**", r"contains the invalid word '\*\*'"),
+        ("bücher", r"contains the invalid word 'b\\xfccher'"),
+        ("orders.٣", r"contains the invalid word '\\u0663'"),
+        ("a\x00b", r"contains the invalid word 'a\\x00b'"),
+        ("a.\udc80", r"contains the invalid word '\\udc80'"),
         ("x" * 256, "is longer than 255 characters"),
         ("x." * 128 + "x", "is longer than 255 characters"),
         ("é" * 5000, "is longer than 255 characters"),
@@ -218,15 +218,15 @@ def test_what_is_no_topic_and_no_pattern_is_refused_with_a_sentence(text, senten
 
 @pytest.mark.parametrize("topic", ["*", "#", "orders.*", "orders.#", "a.*.b"])
 def test_a_topic_has_no_wildcards(topic):
-    with pytest.raises(InvalidTopic, match="a topic has letters A to Z, digits, '-' and '_'"):
+    with pytest.raises(InvalidTopic, match="Words may contain only ASCII letters, digits, '-' and '_'"):
         check_topic(topic)
     compiled(topic)
 
 
 @pytest.mark.parametrize("value", [None, 1, b"orders", ["orders"], {"orders"}, ("orders", "paid"), object(), print])
 def test_what_is_no_text_is_refused(value):
-    for check, what in ((check_topic, "A topic is a text"), (compiled, "A pattern of topics is a text")):
-        with pytest.raises(InvalidTopic, match=f"{what}, not a {type(value).__name__}"):
+    for check, what in ((check_topic, "topic must be a string"), (compiled, "A topic pattern must be a string")):
+        with pytest.raises(InvalidTopic, match=f"{what}, got {type(value).__name__}"):
             check(value)
 
 

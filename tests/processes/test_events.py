@@ -243,7 +243,11 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
 
 @pytest.mark.parametrize(
     ("name", "said"),
-    [("removed", "removed"), ("not_subscribed", 'Was @subscribe("...") taken away?'), ("Mail.gone.far", "gone")],
+    [
+        ("removed", "removed"),
+        ("not_subscribed", 'Was its @subscribe("...") decorator removed?'),
+        ("Mail.gone.far", "gone"),
+    ],
 )
 @pytest.mark.slow
 def test_an_event_for_a_handler_that_is_gone_fails_and_dies_with_a_reason(name, said, worker):
