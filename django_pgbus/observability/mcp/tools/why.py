@@ -59,7 +59,7 @@ class WhyAnswer:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JobContext:
+class JobFacts:
     """A job and the related data that `pgbus_why` needs, each queried only once."""
 
     job: JobDetails
@@ -110,7 +110,7 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
     )
 
 
-def _load_context(job: JobDetails) -> JobContext:
+def _load_context(job: JobDetails) -> JobFacts:
     bound = constraints.readable(job.constraints)
     ahead = None
     if job.state == "ready":
@@ -132,7 +132,7 @@ def _load_context(job: JobDetails) -> JobContext:
         name = bound.limit.name if bound.limit and bound.limit.key == slot.key else ""
         holds.append(f"a slot of the key {formatting.name(name or slot.key)}")
     waiting_for = concurrency_stats.waiting_for([lock.key]) if lock else {}
-    return JobContext(
+    return JobFacts(
         job=job,
         code=payloads.code_of(job),
         now=job_status.situation(),
@@ -148,7 +148,7 @@ def _load_context(job: JobDetails) -> JobContext:
 # --- the answer ---------------------------------------------------------------------------------------
 
 
-def _answer(context: JobContext) -> Iterator[str]:
+def _answer(context: JobFacts) -> Iterator[str]:
     status = describe_status(context.job, context.now)
     yield status.reason
     if status.command:
@@ -176,7 +176,7 @@ def _answer(context: JobContext) -> Iterator[str]:
         )
 
 
-def _ready(context: JobContext) -> Iterator[str]:
+def _ready(context: JobFacts) -> Iterator[str]:
     job, ahead = context.job, context.ahead
     if job.since is not None:
         yield f"The job has been ready for {_elapsed(job.since, job)}, since {formatting.told(job.since)}."
@@ -188,7 +188,7 @@ def _ready(context: JobContext) -> Iterator[str]:
     yield _attempt(context)
 
 
-def _running(context: JobContext) -> Iterator[str]:
+def _running(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.started_at is not None:
         yield f"A worker claimed the job {_elapsed(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
@@ -201,13 +201,13 @@ def _running(context: JobContext) -> Iterator[str]:
     yield _attempt(context)
 
 
-def _delayed(context: JobContext) -> Iterator[str]:
+def _delayed(context: JobFacts) -> Iterator[str]:
     yield _due(context.job)
     yield _attempt(context)
     yield _paused_by(context)
 
 
-def _parked(context: JobContext) -> Iterator[str]:
+def _parked(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.since is not None:
         yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.told(job.since)}."
@@ -222,7 +222,7 @@ def _parked(context: JobContext) -> Iterator[str]:
     yield _attempt(context)
 
 
-def _behind_lock(context: JobContext) -> Iterator[str]:
+def _behind_lock(context: JobFacts) -> Iterator[str]:
     lock = context.lock
     if lock is None:
         yield f"The uniqueness key {_key(context)} is free now. A worker will queue the job within a minute."
@@ -231,7 +231,7 @@ def _behind_lock(context: JobContext) -> Iterator[str]:
     yield f"The uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}) {held}."
 
 
-def _behind_limit(context: JobContext) -> Iterator[str]:
+def _behind_limit(context: JobFacts) -> Iterator[str]:
     limit = context.limit
     if limit is None:
         return
@@ -257,7 +257,7 @@ def _holders(limit: LimitedKey) -> Iterator[str]:
         yield f"and {others:,} more"
 
 
-def _dead(context: JobContext) -> Iterator[str]:
+def _dead(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.ended_at is not None:
         after = formatting.many(job.attempts, "attempt")
@@ -276,7 +276,7 @@ def _dead(context: JobContext) -> Iterator[str]:
         )
 
 
-def _ended(context: JobContext) -> Iterator[str]:
+def _ended(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.ended_at is not None:
         yield f"The job ended {_elapsed(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
@@ -290,7 +290,7 @@ def _due(job: JobDetails) -> str:
     return f"The job {when}, at {formatting.told(job.due_at)}."
 
 
-def _attempt(context: JobContext) -> str:
+def _attempt(context: JobFacts) -> str:
     job = context.job
     nth = _next_attempt(job)
     most = "" if context.code.max_attempts is None else f" of {context.code.max_attempts}"
@@ -306,7 +306,7 @@ def _next_attempt(job: JobDetails) -> int | None:
     return job.attempts + 1 if job.state in WAITING_STATES else None
 
 
-def _paused_by(context: JobContext) -> str:
+def _paused_by(context: JobFacts) -> str:
     pause = context.now.pauses.queues.get(context.job.queue)
     if pause is None:
         return ""
@@ -314,7 +314,7 @@ def _paused_by(context: JobContext) -> str:
     return f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.told(pause.at)}."
 
 
-def _key(context: JobContext) -> str:
+def _key(context: JobFacts) -> str:
     return formatting.name(context.bound.name_of(context.job.key))
 
 
@@ -329,7 +329,7 @@ def _what(code: JobCode) -> str:
 # --- suggested admin actions ------------------------------------------
 
 
-def _suggested_actions(context: JobContext) -> Iterator[SuggestedAction]:
+def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
     job = context.job
     if context.paused and job.state in WAITING_STATES:
         yield mcp_actions.RESUME
@@ -346,7 +346,7 @@ def _suggested_actions(context: JobContext) -> Iterator[SuggestedAction]:
         yield mcp_actions.DISCARD_DEAD
 
 
-def _actions_for_key(context: JobContext) -> Iterator[SuggestedAction]:
+def _actions_for_key(context: JobFacts) -> Iterator[SuggestedAction]:
     if context.job.waits_for == "semaphore":
         if context.limit is not None and context.limit.value:
             yield mcp_actions.RELEASE
