@@ -318,7 +318,7 @@ def test_a_burst_is_not_over_by_a_poll_that_did_not_look(worker):
     assert w.loop.idle
     w.loop.may_claim = False
     put()
-    w.loop._claimer._next_look = float("inf")
+    w.loop._claimer._next_rescan = float("inf")
     w.loop._next_poll = 0.0
     w.step()
     assert not w.loop.idle
