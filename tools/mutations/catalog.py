@@ -45,7 +45,7 @@ MUTATIONS = (
     ),
     Mutation(
         "lost-commit-reply-not-checked",
-        old="if mine[row.id].delivery == row.delivery",
+        old="if by_id[row.id].delivery == row.delivery",
         new="if False",
         tests=("tests/races/test_lost_replies.py",),
     ),
