@@ -59,7 +59,9 @@ def checked_queue(name: object) -> str:
     except InvalidQueue as error:
         raise InvalidTaskQueue(str(error)) from None
     if checked.startswith(EVENT_QUEUE):
-        raise InvalidTaskQueue(f"The queue name {checked[:50]!r} begins with {EVENT_QUEUE}, as queues of events do.")
+        raise InvalidTaskQueue(
+            f"The queue name {checked[:50]!r} begins with {EVENT_QUEUE}, which is reserved for events."
+        )
     return checked
 
 

@@ -128,14 +128,14 @@ def test_a_run_that_is_cancelled_while_receivers_hear_of_it(pool, outcomes, sign
 
 def test_a_failure_that_is_told_while_the_run_is_cancelled_stays_a_failure(pool, outcomes, monkeypatch):
     heard, go_on = threading.Event(), threading.Event()
-    tell = Executor._after
+    tell = Executor._outcome_of_exception
 
     def slowly(self, run, error):
         heard.set()
         go_on.wait(10)
         return tell(self, run, error)
 
-    monkeypatch.setattr(Executor, "_after", slowly)
+    monkeypatch.setattr(Executor, "_outcome_of_exception", slowly)
     job = delivery("sleeps_for_ever")
     job.payload = '{"args": [], "kwargs": {}}'
     put(pool, job)

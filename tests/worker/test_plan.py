@@ -128,9 +128,9 @@ def test_without_being_told_a_worker_does_both():
 
 @pytest.mark.parametrize("name", ["@", "@events", "@@", "@ x"])
 def test_no_queue_of_tasks_begins_with_an_at(name):
-    with pytest.raises(InvalidTask, match=r"begins with @, as queues of events do"):
+    with pytest.raises(InvalidTask, match=r"begins with @, which is reserved for events"):
         task(queue_name=name)(noop.func)
-    with pytest.raises(InvalidTask, match=r"begins with @, as queues of events do"):
+    with pytest.raises(InvalidTask, match=r"begins with @, which is reserved for events"):
         noop.using(queue_name=name)
     assert noop.using(queue_name="a@b").queue_name == "a@b"
 

@@ -125,7 +125,7 @@ class Executor:
                 value = self._await_returned(run, value)
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
-            return self._after(run, error)
+            return self._outcome_of_exception(run, error)
         return self._succeeded(run, value, encoded)
 
     async def arun(self, run: Run) -> Outcome:
@@ -150,7 +150,7 @@ class Executor:
             # A cancelled job may raise any exception: its cleanup can fail, or a library can wrap the error.
             if (outcome := outcome_if_cancelled(run.call)) is not None:
                 return outcome
-            return await await_uncancelled(sync_to_async(self._after)(run, error))
+            return await await_uncancelled(sync_to_async(self._outcome_of_exception)(run, error))
         ended = time.monotonic()
         with contextlib.suppress(asyncio.CancelledError):
             await asend_safely(runnable.asucceeds(call, value))
@@ -267,7 +267,7 @@ class Executor:
         send_safely(run.runnable.succeeds, run.call, value)
         return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
 
-    def _after(self, run: Run, error: BaseException) -> Outcome:
+    def _outcome_of_exception(self, run: Run, error: BaseException) -> Outcome:
         """Return the outcome of a run that raised."""
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
@@ -337,7 +337,7 @@ class Executor:
     def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
         """Log that `part` could not start the job, and snooze it. A requeued job would be claimed again at once."""
         announce(part, error)
-        return self._after(run, Snooze(NOT_NOW))
+        return self._outcome_of_exception(run, Snooze(NOT_NOW))
 
     def without_outcome(self, run: Run, error: BaseException) -> Outcome:
         """Return the outcome for a run in which `error` escaped the normal error handling."""

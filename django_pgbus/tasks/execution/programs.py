@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 # An environment variable that descendants inherit. It identifies descendants whose parent has already exited.
 MARK: Final = "PGBUS_RUN"
-GRACE: Final = 2.0  # between SIGTERM and SIGKILL
+GRACE_SECONDS: Final = 2.0  # between SIGTERM and SIGKILL
 KILL_WAIT_SECONDS: Final = 3.0  # after SIGKILL; a process in uninterruptible I/O can take longer
 POLL_SECONDS: Final = 0.02
 # A process that started this much later than recorded is a different one with a reused pid.
@@ -73,7 +73,7 @@ def end(known: Mapping[int, float], marks: Iterable[str]) -> None:
         return
     table = _process_table()
     targets = {pid for pid, at in known.items() if pid in table and _is_same(table[pid], at)} - _shared_servers()
-    kill_at = time.monotonic() + GRACE
+    kill_at = time.monotonic() + GRACE_SECONDS
     terminated: set[int] = set()
     while True:
         targets = _with_descendants((targets & table.keys()) | _marked(table, entries), table)
