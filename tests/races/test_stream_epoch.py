@@ -158,7 +158,7 @@ def test_a_cursor_beyond_the_log_says_to_rewind():
     append(stream, 2)
     with followed(consumer) as worker:
         worker.steps(2)
-        assert "claimed up to 5" in worker.runner.refused
+        assert "claimed up to position 5" in worker.runner.refused
         assert "Rewind the group to 2 or less." in worker.runner.refused
         groups.rewind("ledger", "totals", 0)
         worker.steps(3)

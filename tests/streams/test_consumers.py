@@ -122,18 +122,21 @@ def test_the_same_function_may_be_declared_anew_and_the_last_word_holds():
 
 @pytest.mark.parametrize("stream", ["", "a/b", 7, None, "a" * 101])
 def test_the_name_of_the_stream_is_checked(stream):
-    refused("1 to 100 letters", stream=stream, kind=InvalidStream)
+    rule = "1 to 100 ASCII letters" if isinstance(stream, str) else "must be a string"
+    refused(rule, stream=stream, kind=InvalidStream)
 
 
 @pytest.mark.parametrize("group", ["", "a/b", 7, None, "a" * 101, "a\nb", "a\x00"])
 def test_the_name_of_the_group_is_checked(group):
-    assert repr(group)[:100] in refused("group is a name of 1 to 100 printable characters without a slash", group=group)
+    assert repr(group)[:100] in refused(
+        "group must be a string of 1 to 100 printable characters without a slash", group=group
+    )
 
 
 def test_two_functions_are_two_groups():
     consume("ledger", group="totals")(handler)
     with pytest.raises(
-        InvalidHandler, match=r"two handlers, .*handler and .*ahandler\. Two functions .* are two groups"
+        InvalidHandler, match=r"two handlers, .*handler and .*ahandler\. Give each handler a different group name"
     ):
         consume("ledger", group="totals")(ahandler)
     assert consumers["ledger", "totals"].func is handler
@@ -142,33 +145,33 @@ def test_two_functions_are_two_groups():
 # --- functions ------------------------------------------------------------------------------------------
 
 
-def test_a_task_is_told_from_a_handler():
-    refused(r"a_task is a task\. A handler of a stream is a plain function; let it enqueue the task", a_task)
+def test_a_task_is_rejected_as_a_handler():
+    refused(r"a_task is a task, but a stream handler must be a plain function", a_task)
 
 
 @pytest.mark.parametrize(
     "func", [None, 7, "handler", Handler, Handler(), Handler().method, functools.partial(handler), print]
 )
 def test_what_is_no_function_is_refused(func):
-    refused(r"consume\(\) takes a function", func)
+    refused(r"consume\(\) must decorate a function", func)
 
 
 def test_a_function_inside_a_function_cannot_be_imported():
     def inner(entry):
         pass
 
-    refused("write the handler at the top level of a module", inner)
-    refused("write the handler at the top level of a module", lambda entry: None)
+    refused("Define the handler at the top level of a module", inner)
+    refused("Define the handler at the top level of a module", lambda entry: None)
 
 
 @pytest.mark.parametrize("func", [no_argument, two_arguments])
 def test_a_handler_takes_one_argument(func):
-    assert func.__name__ in refused("A handler takes one argument", func)
+    assert func.__name__ in refused("must be callable with one argument", func)
 
 
 @pytest.mark.parametrize("func", [yields, ayields])
 def test_a_generator_would_do_nothing(func):
-    refused("contains a yield", func)
+    refused("is a generator function", func)
 
 
 # --- options --------------------------------------------------------------------------------------------
@@ -176,16 +179,16 @@ def test_a_generator_would_do_nothing(func):
 
 @pytest.mark.parametrize("size", [0, -1, 100_001, 1.5, "10", True])
 def test_batch_size_is_checked(size):
-    assert repr(size) in refused("batch_size is a whole number from 1 to 100,000", batch_size=size)
+    assert repr(size) in refused("batch_size must be an integer from 1 to 100,000", batch_size=size)
 
 
 @pytest.mark.parametrize("start", ["now", "", 0, -1, True, 1.5, None, timedelta(1)])
 def test_start_is_checked(start):
-    refused('start is "beginning", "end", a position from 1 or a datetime', start=start)
+    refused('start must be "beginning", "end", a position of 1 or more, or a datetime', start=start)
 
 
-def test_a_datetime_without_a_time_zone_names_no_moment():
-    refused("has no time zone, so it names no moment", start=datetime(2026, 1, 1))
+def test_a_naive_start_datetime_is_rejected():
+    refused("start must be a datetime with a time zone", start=datetime(2026, 1, 1))
 
 
 @pytest.mark.parametrize("start", ["beginning", "end", 1, 10**12, datetime(2026, 1, 1, tzinfo=UTC)])
@@ -196,18 +199,18 @@ def test_where_a_group_may_begin(start):
 
 @pytest.mark.parametrize("key", ["account", 7, akey])
 def test_key_is_a_function(key):
-    refused("key is a plain function that takes an entry", key=key)
+    refused("key must be a synchronous function that takes an entry", key=key)
 
 
 @pytest.mark.parametrize("name", ["key", "route_to"])
 def test_functions_are_called_with_one_entry(name):
-    refused(f"{name} is called with one entry", **{name: lambda: "a"})
-    refused(f"{name} is called with one entry", **{name: lambda entry, more: "a"})
+    refused(f"{name} must be callable with one argument, the entry", **{name: lambda: "a"})
+    refused(f"{name} must be callable with one argument, the entry", **{name: lambda entry, more: "a"})
 
 
 @pytest.mark.parametrize("route", [7, akey, ("mail",)])
 def test_route_to_is_a_name_or_a_function(route):
-    refused("route_to is a plain function that takes an entry", route_to=route)
+    refused("route_to must be a synchronous function that takes an entry", route_to=route)
 
 
 @pytest.mark.parametrize("route", ["", "a,b", "*", "@", "a" * 200])
@@ -223,7 +226,7 @@ def test_a_queue_of_entries_is_one_of_events(route):
 
 @pytest.mark.parametrize(("name", "value"), [("batch_size", 10), ("key", lambda entry: "a"), ("transactional", True)])
 def test_what_has_no_meaning_with_route_to_is_refused(name, value):
-    refused(f"{name} has no meaning with route_to: each entry becomes a job", route_to="mail", **{name: value})
+    refused(f"{name} cannot be combined with route_to", route_to="mail", **{name: value})
 
 
 def test_an_async_handler_is_not_transactional():

@@ -851,7 +851,7 @@ def test_an_entry_that_the_log_does_not_have_any_more_is_a_dead_letter_that_says
     follow()
     (letter,) = failed()
     assert letter.status == "dead"
-    assert "retention dropped it" in letter.traceback
+    assert "retention removed it" in letter.traceback
 
 
 def test_only_a_run_that_has_begun_counts_as_an_attempt():

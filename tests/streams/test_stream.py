@@ -30,31 +30,36 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("
 @pytest.mark.parametrize(
     ("name", "why"),
     [
-        ("", "is empty"),
+        ("", "got an empty string"),
         ("a" * 101, "has 101"),
         ("a/b", "contains '/'"),
         ("a b", "contains ' '"),
         ("ä", "contains 'ä'"),
         ("a'b", 'contains "\'"'),
-        (7, "is a text"),
     ],
 )
 def test_a_name_that_cannot_be_used_is_refused_with_the_rule(name, why):
-    with pytest.raises(InvalidStream, match="1 to 100 letters") as caught:
+    with pytest.raises(InvalidStream, match="1 to 100 ASCII letters") as caught:
         Stream(name)
     assert why in str(caught.value)
     assert not stream.streams
 
 
+def test_a_name_must_be_a_string():
+    with pytest.raises(InvalidStream, match="must be a string, got 7"):
+        Stream(7)
+    assert not stream.streams
+
+
 @pytest.mark.parametrize("retention", [-1, float("nan"), float("inf"), "1d", True, timedelta(-1)])
-def test_a_retention_that_is_none_is_refused(retention):
-    with pytest.raises(InvalidStream, match="retention is a number of seconds"):
+def test_an_invalid_retention_is_rejected(retention):
+    with pytest.raises(InvalidStream, match="retention must be a non-negative number of seconds"):
         Stream("ledger", retention=retention)
 
 
 @pytest.mark.parametrize("size", [0, -1, 1.5, True, "10", 1 << 41])
-def test_a_size_that_is_none_is_refused(size):
-    with pytest.raises(InvalidStream, match="partition_size is a whole number"):
+def test_an_invalid_partition_size_is_rejected(size):
+    with pytest.raises(InvalidStream, match="partition_size must be an integer"):
         Stream("ledger", partition_size=size)
 
 
@@ -217,7 +222,7 @@ def test_a_time_that_no_datetime_can_hold_is_refused(moment):
     """It would stop each group that comes to it: nobody could read that entry."""
     ledger = made()
     insert = f"INSERT INTO {log_table(ledger.id())} (appended_at, payload) VALUES (%s::text::timestamptz, '1')"
-    with pytest.raises(DatabaseError, match=logs.READABLE):
+    with pytest.raises(DatabaseError, match=logs.TIMESTAMP_CONSTRAINT):
         execute(insert, [moment])
     for readable in ("0001-01-02 00:00+00", "9999-12-30 00:00+00"):
         execute(insert, [readable])
@@ -357,9 +362,9 @@ def test_what_cannot_be_stored_is_refused_before_any_sql(bad):
 
 
 @pytest.mark.parametrize("given", [{"account": 7}, "text", b"text"])
-def test_one_payload_is_no_list_of_them(given):
+def test_append_many_rejects_a_single_payload(given):
     ledger = made()
-    text = f"takes a list of payloads, not a {type(given).__name__}; for one entry write append"
+    text = f"expects a list of payloads, got {type(given).__name__}. To append one entry, use append"
     with pytest.raises(InvalidPayload, match=text) as caught:
         ledger.append_many(given)
     assert isinstance(caught.value, TypeError)
@@ -386,8 +391,8 @@ def test_nobody_knows_this_stream():
 
 
 @pytest.mark.parametrize(("after", "limit"), [(-1, 1), ("0", 1), (0, 0), (0, 10_001), (True, 1)])
-def test_read_says_what_it_takes(after, limit):
-    with pytest.raises(ValueError, match="is a whole number from"):
+def test_read_rejects_invalid_arguments(after, limit):
+    with pytest.raises(ValueError, match="must be an integer from"):
         made().read(after, limit)
 
 
