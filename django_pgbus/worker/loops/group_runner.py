@@ -22,7 +22,7 @@ from django_pgbus.streams.consuming import handling, leases, retries
 from django_pgbus.streams.consuming.fence import Fence
 from django_pgbus.streams.consuming.handling import Handled
 from django_pgbus.streams.consuming.leases import GroupId, Range
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import Alone, RetryOutcome
 from django_pgbus.tasks.execution.executor import announce
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
@@ -50,7 +50,7 @@ class WorkResult:
     """The outcome of a `WorkItem`."""
 
     item: WorkItem
-    handled: Handled | str | None  # None if handling raised an unexpected error or was skipped at shutdown
+    handled: Handled | RetryOutcome | None  # None if handling raised an unexpected error or was skipped at shutdown
     seconds: float
 
 
@@ -305,7 +305,7 @@ class GroupRunner:
             caches.all()
         while (item := self._next()) is not None:
             began = time.monotonic()
-            handled: Handled | str | None = None
+            handled: Handled | RetryOutcome | None = None
             try:
                 tidy(idle=False)
                 handled = self._handle(item)
@@ -327,7 +327,7 @@ class GroupRunner:
             self._waiting -= item is not None
         return item
 
-    def _handle(self, item: WorkItem) -> Handled | str | None:
+    def _handle(self, item: WorkItem) -> Handled | RetryOutcome | None:
         lease = item.lease
         if isinstance(lease, Range):
             if lease.is_lost:

@@ -9,7 +9,7 @@ from django_pgbus import signals
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import Failure
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import Alone, RetryOutcome
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkResult
 from django_pgbus.worker.loops.stream_state import StreamState
 
@@ -56,13 +56,13 @@ class ResultWriter:
         self._report_handled(runner, handled if stored else handling.Handled(upto=lease.low, lost=True), ended.seconds)
 
     def _write_retry(
-        self, runner: GroupRunner, lease: Alone, handled: handling.Handled | str | None, seconds: float
+        self, runner: GroupRunner, lease: Alone, handled: handling.Handled | RetryOutcome | None, seconds: float
     ) -> None:
         """Report the outcome of a retry entry or a key's backlog. The handler thread has already stored it."""
         if isinstance(handled, handling.Handled):
             lost, unknown = handled.lost, handled.unknown
         else:
-            lost, unknown = handled == "lost", handled == "unknown"
+            lost, unknown = handled == RetryOutcome.LOST, handled == RetryOutcome.UNKNOWN
         if lost or unknown:  # Release the remainder now instead of waiting for its lease to expire.
             retry_entries.release(lease)
         self._shared.release(runner, lease, ended=not lost)
@@ -71,7 +71,7 @@ class ResultWriter:
         if isinstance(handled, handling.Handled):
             self._report_handled(runner, handled, seconds)
         else:
-            self._shared.failed += handled in {"put off", "dead"}
+            self._shared.failed += handled in {RetryOutcome.RESCHEDULED, RetryOutcome.DEAD}
         self._shared.next_probe = 0.0
 
     def _report_handled(self, runner: GroupRunner, handled: handling.Handled, seconds: float) -> None:
