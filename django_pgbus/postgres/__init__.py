@@ -1,10 +1,11 @@
 """
-How pgbus talks to PostgreSQL.
+Low-level PostgreSQL helpers that the rest of pgbus builds on.
 
-`Statement` is SQL text with the rows it locks, run on the caller's connection and so in the caller's
-transaction. `LOCK_ORDER` is the one order in which rows are locked. `retrying` repeats our own outermost
-transactions when PostgreSQL ended them. `own_connection` gives a worker's thread a connection of its own, and
-`listen` waits on one for notifications.
+- `Statement` holds SQL and the names of the tables whose rows it locks. It runs in the caller's transaction.
+- `LOCK_ORDER` is the order in which all pgbus transactions lock tables.
+- `retrying` reruns a transaction after a deadlock, a serialization failure or a lock timeout.
+- `own_connection.py` gives a worker thread a dedicated connection.
+- `listen.py` waits for notifications.
 """
 
 from django_pgbus.postgres import driver  # noqa: F401  (first, because it explains a missing psycopg)

@@ -1,4 +1,4 @@
-"""One hook per transaction, for however much it has to say once it is committed."""
+"""Helpers for `on_commit` callbacks: share one callback per transaction, and isolate callbacks that fail."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from django.db import transaction
 
 
 class Hook(Protocol):
-    """Something filled while the transaction lasts; `spoken` once it has been said."""
+    """An object that collects work during a transaction and does it after the commit. `spoken` is True once it has run."""
 
     spoken: bool
 
     def speak(self) -> None:
-        """Say it; called after the commit."""
+        """Do the collected work. Django calls this after the commit."""
 
 
 H = TypeVar("H", bound=Hook)
@@ -23,15 +23,16 @@ H = TypeVar("H", bound=Hook)
 
 def hook_of(connection: Any, make: Callable[[], H]) -> H:
     """
-    Return the hook of this kind that will speak after the commit of this transaction; only inside one.
+    Return the transaction's hook of the kind that `make` creates, registering a new one if needed.
 
-    An earlier one serves if it stands in the list still and in no savepoint that this call is not in: then it speaks
-    whenever what this call wrote is committed. One that has spoken does not (Django leaves it in the list of a test).
+    Call this only inside a transaction. An existing hook is reused if it is still registered and the caller is inside
+    every savepoint that the hook was registered in. The hook is then certain to run if the caller's writes commit. A
+    hook that has already run is not reused (in tests, Django leaves such hooks registered).
     """
     savepoints = frozenset(connection.savepoint_ids)
     hooks: dict[Any, tuple[H, frozenset[str], int]] = connection.__dict__.setdefault("_pgbus_hooks", {})
     hook, inside, place = hooks.get(make, (None, savepoints, 0))
-    # It keeps its place: a rollback that takes an earlier one out of the list takes it too.
+    # The hook's index in the list never changes: a rollback that removes an earlier callback removes this one too.
     stands = any(getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[place : place + 1])
     if hook is None or hook.spoken or not stands or not inside <= savepoints:
         hook = make()
@@ -41,7 +42,12 @@ def hook_of(connection: Any, make: Callable[[], H]) -> H:
 
 
 def keep_hooks_apart(connection: Any, failed: Callable[[Exception], None]) -> None:
-    """Let no hook of a transaction that does the work of many take those behind it along; just before its commit."""
+    """
+    Wrap the transaction's `on_commit` callbacks so that an exception in one does not skip the rest.
+
+    Call this just before committing a transaction that covers several jobs or entries. `failed` receives each
+    exception.
+    """
 
     def run(hook: Callable[[], Any]) -> None:
         try:
@@ -49,5 +55,5 @@ def keep_hooks_apart(connection: Any, failed: Callable[[Exception], None]) -> No
         except Exception as error:
             failed(error)
 
-    if not connection.savepoint_ids:  # Else the commit is somebody else's.
+    if not connection.savepoint_ids:  # Inside a savepoint, the outer transaction belongs to the caller.
         connection.run_on_commit = [(ids, partial(run, hook), False) for ids, hook, _ in connection.run_on_commit]

@@ -1,8 +1,8 @@
 """
-Arrays as PostgreSQL reads them, for the statements that carry one row per job.
+Format PostgreSQL array literals for the statements that handle many jobs at once.
 
-psycopg writes an array element by element in Python; a job has a handful of them, so this is a third of what a
-short job costs.
+psycopg formats arrays element by element in Python. Each job adds an element to several arrays, so that formatting
+would account for a third of the cost of a short job.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from collections.abc import Iterable
 
 
 def numbers(values: Iterable[float | int]) -> str:
-    """Return the text of an array of numbers."""
+    """Return an array literal of numbers."""
     return "{" + ",".join(map(repr, values)) + "}"
 
 
 def seconds(values: Iterable[float]) -> str:
-    """Return the text of an array of durations to the microsecond: all the digits of a float take three times as long."""
+    """Return an array literal of durations, rounded to microseconds. Formatting every digit takes three times as long."""
     return "{" + ",".join(["%.6f" % value for value in values]) + "}"  # noqa: UP031
 
 
 def texts(values: Iterable[str | None]) -> str:
-    """Return the text of an array of texts; None is NULL."""
+    """Return an array literal of strings. None becomes NULL."""
     return "{" + ",".join(["NULL" if value is None else _quoted(value) for value in values]) + "}"
 
 

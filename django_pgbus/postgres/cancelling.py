@@ -1,4 +1,4 @@
-"""End the statement that a session is running."""
+"""Cancel the statement that a database session is running."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from typing import Any, Final
 import psycopg
 from psycopg.pq import TransactionStatus
 
-CANCEL_TIMEOUT: Final = 2.0  # seconds for the server to accept a cancel request
-CANCEL_AGAIN: Final = 0.2  # seconds; the server ignores a request that arrives before the statement
-CANCEL_FOR: Final = 5.0  # seconds after which a statement counts as not cancellable
+CANCEL_TIMEOUT: Final = 2.0  # for the server to accept a cancel request
+CANCEL_AGAIN: Final = 0.2  # the server ignores a request that arrives before the statement
+CANCEL_FOR: Final = 5.0  # after this, stop trying to cancel the statement
 CLIENT_CHECK_MS: Final = 100
 
-# Behind a pooler the backend is not the one that the client was told, and the setting would reach other clients.
+# The pid check skips sessions behind a connection pooler, where the setting would also affect other clients.
 _CHECK_CLIENT: Final = """
     SELECT set_config('client_connection_check_interval', '%d', false)
     WHERE pg_backend_pid() = %d AND current_setting('client_connection_check_interval') = '0'
@@ -34,7 +34,7 @@ def cancel(session: Any) -> None:
 
 
 def cancel_abandoned(session: Any) -> None:
-    """Cancel a statement whose result nobody waits for any more, and return when the server has ended it."""
+    """Cancel a statement whose caller was interrupted, and wait up to `CANCEL_FOR` for the server to end it."""
     pgconn, deadline = session.pgconn, time.monotonic() + CANCEL_FOR
     with contextlib.suppress(psycopg.Error):
         readable = select.poll()
@@ -49,6 +49,6 @@ def cancel_abandoned(session: Any) -> None:
 
 
 def end_with_client(session: Any) -> None:
-    """Make the server end this session's statement when the process dies. By default it runs on, and may commit."""
-    # Sent through libpq, so that no transaction begins and a server that refuses the setting raises nothing.
+    """Make the server abort the session's statement if this process dies. By default it keeps running and may commit."""
+    # Sent directly through libpq, so that no transaction begins and nothing is raised if the server rejects the setting.
     session.pgconn.exec_((_CHECK_CLIENT % (CLIENT_CHECK_MS, session.pgconn.backend_pid)).encode())

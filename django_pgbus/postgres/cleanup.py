@@ -1,4 +1,4 @@
-"""What a function of the user leaves behind of the connections of its thread, and what its queries can spoil."""
+"""Clean up the database connections that user code leaves open or broken, and contain its failed queries."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from django_pgbus.postgres.session_state import discard, state_of
 
 
 def is_left_open(connection: Any) -> bool:
-    """Return whether somebody left a transaction behind, or a connection that is closed already; asks nobody."""
+    """Return whether a connection was left in a transaction, closed, or with autocommit changed. Sends no query."""
     session = connection.connection
     if connection.in_atomic_block or session is None:
         return bool(connection.in_atomic_block)
@@ -47,24 +47,24 @@ def shared(connection: Any) -> Iterator[None]:
 
 
 def abandon(connection: Any) -> None:
-    """Close a connection of this thread whatever state it is in; the next use opens a fresh one."""
+    """Close and discard one of this thread's connections, whatever its state. Django opens a new one on the next use."""
     close(connection)
     with contextlib.suppress(AttributeError):
         del connections[connection.alias]
 
 
 def depth(connection: Any) -> int:
-    """Return how many blocks of atomic() are open."""
+    """Return the number of open `atomic()` blocks."""
     return len(connection.savepoint_ids) + int(connection.in_atomic_block)
 
 
 @contextlib.contextmanager
 def as_it_was(alias: str) -> Iterator[None]:
     """
-    Let the block leave the connections of this thread as they were.
+    Clean up this thread's connections after a block of user code.
 
-    Outside a transaction what is left open or broken is closed. Inside one, blocks of atomic() that were left open are
-    rolled back; then the block has failed: raises RuntimeError.
+    Outside a transaction, close the connections that the block left broken or in a transaction. Inside a transaction,
+    roll back any `atomic()` blocks that it left open and raise RuntimeError.
     """
     outer = depth(connections[alias])
     try:
@@ -94,7 +94,7 @@ def _close(alias: str, outer: int) -> bool:
 
 @contextlib.contextmanager
 def guarded(alias: str) -> Iterator[None]:
-    """Give each query inside a savepoint of its own, so that one that fails does not end the transaction around."""
+    """Run each query of the block in a separate savepoint, so that a failed query does not abort the transaction."""
     connection = connections[alias]
     busy = False
 

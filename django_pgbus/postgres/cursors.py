@@ -1,8 +1,8 @@
 """
-Cursors that a connection of our own keeps, one for each statement.
+Reuse one cursor per statement on a worker's dedicated connections.
 
-The driver works out anew for each cursor how to write the parameters and read the columns. Never on a caller's
-connection, where `cursor()` is what checks and tools hook into.
+For each new cursor, psycopg works out again how to convert the parameters and columns. Cursors are never reused on the
+application's connections, because checks and debugging tools hook into `cursor()` there.
 """
 
 from __future__ import annotations
@@ -12,12 +12,14 @@ from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
-MOST: Final = 200  # cursors; statements about logs have a text for each stream
-FEW_ROWS: Final = 10  # A cursor holds on to its last answer, and beside many rows a new one costs nothing.
+MOST: Final = 200  # The cache needs a limit because each stream adds statements with different SQL.
+# A cursor keeps its last result in memory, so cursors with larger results are not cached. Creating a cursor costs little
+# compared with reading many rows.
+FEW_ROWS: Final = 10
 
 
 class KeptCursors:
-    """The cursors of one session, in the thread that owns it."""
+    """The cached cursors of one database session. Use it only in the thread that owns the session."""
 
     def __init__(self, connection: Any) -> None:
         self.session = connection.connection
@@ -25,7 +27,7 @@ class KeptCursors:
         self._cursors: dict[str, Any] = {}
 
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
-        """Return what `read` makes of the cursor after the statement; one that has failed is not kept."""
+        """Execute the statement and return `read(cursor)`. If the statement fails, its cursor is not cached."""
         cursor = self._cursors.pop(text, None) or self._connection.cursor()
         cursor.execute(text, params)
         answer = read(cursor)

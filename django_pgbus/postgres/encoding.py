@@ -1,4 +1,4 @@
-"""Which characters the pgbus database can store, known without a statement."""
+"""Find out which characters the pgbus database can store, without sending a query."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus.conf import database
 
-# Server encodings whose characters are those of a Python codec. Every server encoding holds ASCII.
+# The Python codec for each PostgreSQL server encoding that has an exact match. Every server encoding includes ASCII.
 CODECS: Final = {
     "UTF8": "utf-8",
     "LATIN1": "iso8859-1",
@@ -41,7 +41,7 @@ def storable(text: str) -> str:
 
 
 def first_missing(text: str) -> str | None:
-    """Return the first character that the database is known to lack, or None."""
+    """Return the first character of `text` that the database's encoding is known not to support, or None."""
     try:
         text.encode(CODECS.get(server_encoding(), "utf-8"))
     except UnicodeEncodeError as error:

@@ -1,4 +1,4 @@
-"""Keys that people choose, as the tables hold them."""
+"""Validate the keys that applications choose, such as concurrency and uniqueness keys, and hash the long ones."""
 
 from __future__ import annotations
 
@@ -6,13 +6,14 @@ import hashlib
 import re
 from typing import Final
 
-LONGEST: Final = 255  # bytes; an index takes a third of a page at most, and a longer key is no better
+# Longer keys are hashed, because an index entry may use at most a third of a page.
+LONGEST: Final = 255
 _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
 _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 
 
 def why_unusable(key: object) -> str | None:
-    """Return what is wrong with a key, or None."""
+    """Return why a key is invalid, as the end of a sentence about the key, or None if it is valid."""
     if not isinstance(key, str):
         return f"is a {type(key).__name__}, not a text"
     if not key:
@@ -23,22 +24,22 @@ def why_unusable(key: object) -> str | None:
 
 
 class StoredKey(str):
-    """A key as it was read from the tables: it is not hashed once more."""
+    """A key that was read from the database, and so must not be hashed again."""
 
     __slots__ = ()
 
 
 def stored(key: str) -> str:
-    """Return the key as the tables hold it: itself, or its hash if it is longer than 255 bytes."""
+    """Return the form in which a key is stored: the key itself, or its hash if it is longer than 255 bytes."""
     if isinstance(key, StoredKey):
         return str(key)
     raw = key.encode()
-    # Whoever chooses a key that looks like a hash must not meet the key that has it.
+    # A key that looks like a hash is hashed too, so that it cannot collide with the hash of another key.
     if len(raw) <= LONGEST and not _HASHED.match(key):
         return key
     return f"sha256:{hashlib.sha256(raw).hexdigest()}"
 
 
 def shown(key: str) -> str:
-    """Return what to keep beside a stored key so that people can read it: nothing if it is the key itself."""
+    """Return a readable label for a hashed key (its first 1000 characters), or "" if the key is stored unchanged."""
     return "" if stored(key) == key else key[:1000]

@@ -1,9 +1,9 @@
 """
-Waiting for notifications.
+Receive PostgreSQL notifications (LISTEN/NOTIFY) on a dedicated connection.
 
-One connection of its own, owned by one thread. A lost session is opened anew by the caller, which then looks once
-for what it missed; a session that no longer hears itself is deaf (a transaction pooler sits between). Through such a pooler
-nothing listens: LISTEN would be of a session that is lent to others.
+After a connection loss, the caller reconnects and polls once for the work that it missed. A self-test checks that
+notifications arrive. Behind a transaction pooler LISTEN is never sent, because the server session is shared with other
+clients. The worker then only polls.
 """
 
 from __future__ import annotations
@@ -23,17 +23,18 @@ from django_pgbus.postgres.own_connection import NOTICES, SETTLED_IN
 from django_pgbus.postgres.stall_detection import AnswerWatch
 
 CHANNEL: Final = "pgbus"
-SELF_TEST_WAIT: Final = 2.0  # seconds
-# A pooler in use may lend the same session twice by chance, and another one to somebody else meanwhile.
+SELF_TEST_WAIT: Final = 2.0
+# Rounds of the test for a transaction pooler. One is not enough: a busy pooler may assign the same session twice by
+# chance.
 LENDINGS: Final = 5
 
 
 class Listener:
-    """A session that listens on our channel; not safe for several threads but for `connected`."""
+    """A database session that listens on the pgbus channel. Only `connected` is thread-safe."""
 
     def __init__(self) -> None:
         self._session: psycopg.Connection[Any] | None = None
-        self._overheard: list[str] = []  # what came with the reply to a statement of ours
+        self._overheard: list[str] = []  # payloads that arrived while a statement was running
         self._pooled = False
         self._listens = False
 
@@ -43,7 +44,7 @@ class Listener:
         return self._session is not None and not self._session.closed
 
     def open(self) -> None:
-        """Connect and listen; raises psycopg.OperationalError."""
+        """Connect and, unless a pooler is in between, send LISTEN. Raise psycopg.OperationalError on failure."""
         self.close()
         self._session = self._connect()
         self._session.add_notify_handler(lambda notify: self._overheard.append(notify.payload))
@@ -76,13 +77,13 @@ class Listener:
             session.close()
 
     def hears_itself(self) -> tuple[bool, list[Any]]:
-        """Return whether a notification sent here arrives here, and what else came meanwhile."""
+        """Send a test notification. Return whether it arrived, and the other notifications received in the meantime."""
         assert self._session is not None
         if not self._pooled:
             return self._hears(self._session)
         with contextlib.closing(self._connect()) as another:
             if _take_turns(self._session, another):
-                return False, []  # Nothing listens: whoever is lent the session next would hear what was meant for us.
+                return False, []  # Do not send LISTEN: the pooler would pass our notifications to other clients.
             self._listen()
             return self._hears(another)
 
@@ -100,9 +101,10 @@ class Listener:
 
     def wait(self, seconds: float, interrupt: int | None = None) -> list[Any]:
         """
-        Return what arrived within `seconds`, empty when nothing did or `interrupt` (a file descriptor) spoke.
+        Wait up to `seconds` for notifications and return their decoded payloads.
 
-        Raises psycopg.OperationalError when the session is lost.
+        Return early if the file descriptor `interrupt` becomes readable. Raise psycopg.OperationalError if the
+        connection is lost.
         """
         session = self._session
         if session is None:
@@ -119,7 +121,8 @@ class Listener:
         return messages
 
     def _arrived(self, session: psycopg.Connection[Any]) -> list[Any]:
-        # consume_input() raises once the server has gone; notifies() of psycopg would hold its lock meanwhile.
+        # Read through libpq, because psycopg's notifies() would hold the connection's lock. consume_input() raises if the
+        # server has gone.
         session.pgconn.consume_input()
         texts, self._overheard = self._overheard, []
         while notification := session.pgconn.notifies():
@@ -129,22 +132,22 @@ class Listener:
             try:
                 messages.append(json.loads(text))
             except ValueError:
-                continue  # Somebody else's notification on our channel.
+                continue  # Not JSON, so another application sent it on this channel.
         return messages
 
 
 def _backend(session: psycopg.Connection[Any]) -> int:
-    """Return the process at the server that has answered."""
+    """Return the pid of the server process that handles the session's next statement."""
     row = session.execute("SELECT pg_backend_pid()").fetchone()
     assert row is not None
     return int(row[0])
 
 
 def _take_turns(one: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:
-    """Return whether a pooler lends the server's sessions by the transaction: one has two of them, or two have one."""
+    """Detect a transaction pooler: return whether one client sees two server sessions, or two clients share one."""
     ours, theirs = set(), set()
     for _ in range(LENDINGS):
-        # Twice: a pooler that lends two sessions in turn would give each of us its own.
+        # Query twice. Otherwise a pooler that alternates between two sessions would always give each client the same one.
         ours |= {_backend(one), _backend(one)}
         theirs.add(_backend(another))
     return len(ours) > 1 or bool(ours & theirs)

@@ -1,4 +1,4 @@
-"""Transactions that do not wait for long: a worker waits for no caller, whose transaction may stay open for hours."""
+"""Run transactions with a short `lock_timeout`, so that a long application transaction cannot block a worker."""
 
 from __future__ import annotations
 
@@ -13,22 +13,23 @@ from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, retrying, sqlstat
 
 Item = TypeVar("Item")
 T = TypeVar("T")
-Transition = Callable[[Sequence[Item], str | None], T]  # (what it is about, what to set as its `lock_timeout`)
+Transition = Callable[[Sequence[Item], str | None], T]  # takes the items and the `lock_timeout` to set
 
-PATIENCE = "100ms"  # with whoever holds what is needed
-NO_PATIENCE = "1ms"  # once somebody was found: with each of the rest
+PATIENCE = "100ms"  # for the first try, with all items together
+NO_PATIENCE = "1ms"  # for each single item, after the first try has timed out
 
 
 def wait_at_most(patience: str | None) -> None:
-    """Let the rest of this transaction wait no longer for a lock; None leaves it as it is. Locks: none."""
+    """Set `lock_timeout` for the rest of this transaction. None leaves it unchanged. Locks: none."""
     sql.WAIT_AT_MOST.tuples(patience=patience)
 
 
 def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Iterator[tuple[Sequence[Item], T | None]]:
     """
-    Yield items and what their transaction returned: all at once, or if another transaction is in the way each for itself.
+    Run `transition` on all items in one transaction or, if that times out on a lock, on each item separately.
 
-    Each pair comes after its commit. None says that somebody is in the way of that item, and nothing has changed.
+    Yield (items, result) after each transaction ends. A result of None means that another transaction holds a lock that
+    the item needs, and that nothing was changed.
     """
     done = _unless_blocked(items, transition, PATIENCE)
     if done is not None or len(items) == 1:
@@ -39,7 +40,7 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
 
 
 def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], patience: str) -> T | None:
-    # In the transaction of somebody else (a project's test) its settings stay as they are.
+    # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
     wait = None if connections[database()].in_atomic_block else patience
 
     def impatient() -> T | None:

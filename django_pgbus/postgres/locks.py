@@ -1,8 +1,8 @@
 """
-The order in which rows are locked.
+The order in which pgbus locks rows, to avoid deadlocks.
 
-A transaction of ours that locks rows of several tables takes them in this order, and rows of one table by
-ascending key. Rows it inserts itself do not count: nobody can wait for them but on the same key.
+A transaction that locks rows of several tables locks the tables in this order, and the rows of each table by ascending
+key. Rows that the transaction inserts are exempt, because only an insert of the same key can wait for them.
 """
 
 from typing import Final

@@ -1,8 +1,9 @@
 """
-Connections that belong to one thread of a worker: out of the pool, and not shared with the code of tasks.
+Dedicated database connections for a worker's background threads.
 
-What such a session is set to is set once. Through a transaction pooler the session is not ours: others would get what we
-set and lack what we prepared. There each statement carries its settings, and none is prepared.
+These connections bypass Django's pool and are never used by task code. Their session settings are applied once per
+connection. Behind a transaction pooler the server session is shared with other clients, so the settings are sent with
+each statement instead, and statements are not prepared.
 """
 
 from __future__ import annotations
@@ -22,18 +23,18 @@ from django_pgbus.postgres.pooler import carrier_of
 from django_pgbus.postgres.stall_detection import PATIENCE, watch_answers
 from django_pgbus.postgres.statement import Statement
 
-# A host that is cut off sends nothing, not even that it has gone. Who waits for an answer learns it by these: 25 seconds
-# after the last word, or when what was sent is not acknowledged for ten. Without them the system tries for a quarter of an
-# hour, and the server keeps the session for two hours.
+# TCP options that detect an unreachable server: after 25 seconds without traffic, or when sent data is not acknowledged
+# for 10 seconds. With the system's defaults, the client would retry for 15 minutes and the server would keep the session
+# for two hours.
 NOTICES: Final = {"keepalives_idle": 10, "keepalives_interval": 5, "keepalives_count": 3, "tcp_user_timeout": 10_000}
 _SETTING: Final = re.compile(r"set_config\('(\w+)', (?:'(.*?)'|%\((\w+)\)s::text), false\)")
 
 
 class SessionSettings(Statement):
-    """A statement that sets what a session of ours is to have, by `set_config` and nothing else."""
+    """A statement of `set_config` calls that configures a dedicated connection."""
 
     def hold(self, **params: str) -> None:
-        """Let all statements on this thread's connection, which is open, run with them."""
+        """Apply the settings to all later statements on this thread's connection, which must be open."""
         carrier = carrier_of(connections[database()])
         if carrier is None:
             self.tuples(**params)
@@ -41,8 +42,8 @@ class SessionSettings(Statement):
             carrier.take({name: params.get(param, value) for name, value, param in _SETTING.findall(self.sql)})
 
 
-# With stale or empty statistics the planner sorts under the row locks or scans the whole line; these say
-# what the statements of the line are written for. Never on a connection that the code of tasks uses.
+# Force the index plans that the queue statements are written for. With stale or empty statistics, the planner would sort
+# while holding row locks, or scan the whole messages table. Never use this on a connection that task code uses.
 PIN_PLANS = SessionSettings(
     sql="""
     SELECT set_config('enable_seqscan', 'off', false),
@@ -53,16 +54,19 @@ PIN_PLANS = SessionSettings(
            set_config('plan_cache_mode', 'force_generic_plan', false)
     """
 )
-# For the sweeps, which do sort and group: a plan made while a table was empty is kept while it fills.
+# For the sweeps, which need sorting and grouping. A sequential scan that was planned while a table was empty would
+# otherwise stay in use as the table grows.
 BY_INDEX = SessionSettings(sql="SELECT set_config('enable_seqscan', 'off', false)")
 # For the scheduler. With stale statistics, a bitmap scan would read and sort all due schedules for each batch.
 IN_INDEX_ORDER = SessionSettings(
     sql="SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false)"
 )
-# What somebody set for all sessions of the database or role: ours rest for long, and are written for READ COMMITTED. Their
-# statements take less than a millisecond; before PostgreSQL 18 a pinned plan looks so expensive that each would be
-# compiled for half a second. The server is to notice a host that was cut off as we do: meanwhile it keeps what a session has
-# locked. (A session through a socket ignores that.)
+# Settings for every dedicated connection, overriding the defaults of the database or role:
+# - No idle timeout, because these sessions can be idle for a long time.
+# - No JIT. Before PostgreSQL 18 a forced plan looks so expensive that a sub-millisecond statement would be compiled for
+#   half a second.
+# - READ COMMITTED, which the statements are written for.
+# - TCP keepalives, so that the server soon releases the locks of an unreachable worker. Unix sockets ignore them.
 SETTLED_IN = SessionSettings(
     sql="""
     SELECT set_config('idle_session_timeout', '0', false),
@@ -86,10 +90,11 @@ def own_connection(
     purpose: str, *, connect_timeout: int = 5, patience: float = PATIENCE, **options: Any
 ) -> BaseDatabaseWrapper:
     """
-    Return a connection that this thread now uses for the pgbus alias, not yet opened.
+    Create an unopened, dedicated connection and make it this thread's connection for the pgbus alias.
 
-    It never comes from a pool of Django's, since it is set otherwise than others. Where LISTEN_DATABASE names a direct
-    connection it is used. A statement without an answer for `patience` seconds is looked into: see `answers.py`.
+    The connection bypasses Django's pool because it has different session settings. It uses LISTEN_DATABASE if that is
+    set. If a statement gets no response for `patience` seconds, `stall_detection.py` checks whether the connection is
+    dead.
     """
     alias = database()
     template = connections[get_settings().LISTEN_DATABASE or alias]
@@ -108,21 +113,21 @@ def own_connection(
     settings["ATOMIC_REQUESTS"] = False
     settings["AUTOCOMMIT"] = True
     connection = template.__class__(settings, alias)
-    connection.queries_log = deque(maxlen=0)  # Under DEBUG too: nobody reads it, and it would grow.
+    connection.queries_log = deque(maxlen=0)  # Keep no query log, even with DEBUG: it would only use memory.
     watch_answers(connection, patience)
     connections[alias] = connection
     return connection
 
 
 def prepare_statements(connection: Any) -> None:
-    """Let each statement be prepared when it is first used, unless a pooler would lend the session to others meanwhile."""
+    """Prepare each statement on first use and reuse its cursor, unless the connection goes through a pooler."""
     if carrier_of(connection) is None:
         connection.connection.prepare_threshold = 0
         connection.pgbus_cursors = KeptCursors(connection)
 
 
 def close(connection: BaseDatabaseWrapper) -> None:
-    """Drop a connection whatever its state."""
+    """Close a connection, ignoring any error."""
     with contextlib.suppress(Exception):
         connection.close()
     connection.connection = None

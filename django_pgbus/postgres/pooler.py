@@ -1,4 +1,4 @@
-"""Telling a server's own session from one that a pooler lends out, transaction by transaction."""
+"""Detect a connection pooler such as PgBouncer, and apply session settings per transaction when there is one."""
 
 from __future__ import annotations
 
@@ -9,24 +9,26 @@ from django.db.backends.postgresql.base import Cursor
 from django_pgbus.postgres.statement import Statement
 
 WHOSE = Statement(sql="SELECT pg_backend_pid() AS backend")
-# A setting ends with the transaction, so nobody else gets it; one that counts between transactions is of no use there, nor
-# one of a network that ends at the pooler.
+# Settings that are not sent through a pooler. SET LOCAL ends with the transaction, so settings that matter between
+# transactions would have no effect. The `tcp_*` settings are skipped too, since the client's connection ends at the
+# pooler.
 NOT_CARRIED = frozenset({"idle_session_timeout", "plan_cache_mode"})
 OF_A_TRANSACTION = {"default_transaction_isolation": "transaction_isolation"}
 CARRIED_BY = ("SELECT", "WITH", "INSERT", "UPDATE", "DELETE")
 
 
 def is_pooled(connection: Any) -> bool:
-    """Return whether a pooler answers for the server: it names itself when it lets us in. On this thread's connection."""
+    """Return whether this thread's connection goes through a pooler, which reports a different pid than the server."""
     backend = WHOSE.row().backend
     return bool(connection.connection.info.backend_pid != backend)
 
 
 class Carrier:
     """
-    Sends settings along with each statement, for its transaction: one message, and so one transaction and one way.
+    A Django execute wrapper that prefixes each statement with SET LOCAL commands.
 
-    Django's `execute_wrapper`. Parameters are bound by the client, since a message of several statements takes none.
+    The settings and the statement are sent as one message, so they share a transaction and a round trip. Parameters are
+    bound on the client, because a message with several statements cannot have server-side parameters.
     """
 
     def __init__(self, connection: Any) -> None:
@@ -36,7 +38,7 @@ class Carrier:
         connection.execute_wrappers.append(self)
 
     def take(self, settings: dict[str, str]) -> None:
-        """Add these to what is sent along."""
+        """Add settings to those that are sent with each statement."""
         self._settings |= {
             OF_A_TRANSACTION.get(name, name): value
             for name, value in settings.items()
@@ -45,7 +47,7 @@ class Carrier:
         self._text = "".join(f"SET LOCAL {name} = '{value}';\n" for name, value in self._settings.items())
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
-        """Execute a statement after the settings; the cursor stands at its own result."""
+        """Execute the settings and the statement, and advance the cursor to the statement's result."""
         if many or not sql.lstrip().startswith(CARRIED_BY):
             return execute(sql, params, many, context)
         result = execute(self._text + sql, params, many, context)
@@ -56,7 +58,7 @@ class Carrier:
 
 
 def carrier_of(connection: Any) -> Carrier | None:
-    """Return what carries the settings of a connection that goes through a pooler, None for a session of its own."""
+    """Return the connection's `Carrier`, installing it if needed, or None if the connection does not go through a pooler."""
     for wrapper in connection.execute_wrappers:
         if isinstance(wrapper, Carrier):
             return wrapper

@@ -1,4 +1,4 @@
-"""Which errors of PostgreSQL mean "try again", and trying again."""
+"""Classify PostgreSQL errors, and retry transactions that failed because of a conflict."""
 
 from __future__ import annotations
 
@@ -16,10 +16,12 @@ from django_pgbus.conf import database
 T = TypeVar("T")
 
 LOCK_NOT_AVAILABLE = "55P03"
-CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})  # with a serialization failure and a deadlock
+# Serialization failure, deadlock, lock timeout.
+CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})
 ATTEMPTS = 5
 LOSS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
-# libpq gives no SQLSTATE for a failed login, only text. A message in another language counts as an outage.
+# libpq reports a failed login only as text, without a SQLSTATE. A message that is not in English does not match this
+# pattern, and is treated as a temporary outage.
 REFUSAL = re.compile(
     r"authentication failed|no password supplied|pg_hba\.conf|(database|role) .* does not exist|no such (database|user)"
     r"|permission denied for database|not permitted to log in|invalid \w+ value"
@@ -33,16 +35,16 @@ def sqlstate(error: BaseException) -> str | None:
 
 
 def is_conflict(error: BaseException) -> bool:
-    """Return whether PostgreSQL ended this transaction in favour of another one."""
+    """Return whether the error is a serialization failure, a deadlock or a lock timeout."""
     return sqlstate(error) in CONFLICTS
 
 
 def is_connection_loss(error: BaseException) -> bool:
-    """Return whether the connection is gone: unknown whether the statement took effect."""
+    """Return whether the connection was lost. If so, the statement may or may not have taken effect."""
     state = sqlstate(error)
     if state is not None:
-        # 08 connection exception, 25006 a server that is a standby now, 57P shutdown, start-up or a timeout of idle
-        # sessions, 25P03 and 25P04 timeouts of transactions, 53300 too many clients
+        # 08: connection exception. 57P: shutdown, start-up or idle session timeout. 25006: the server has become a
+        # standby. 25P03 and 25P04: transaction timeouts. 53300: too many clients.
         return state.startswith(("08", "57P")) or state in {"25006", "25P03", "25P04", "53300"}
     return isinstance(error, LOSS)
 
@@ -53,16 +55,16 @@ def is_refusal(error: BaseException) -> bool:
 
 
 def is_server_trouble(error: BaseException) -> bool:
-    """Return whether the server could not do it just now, which says nothing against what it was asked."""
-    # 53 out of memory or disk, 57 cancelled, 58 input and output. Not XX: an internal error may be there to stay.
+    """Return whether the error is a temporary problem of the server, and not a fault in the statement or its data."""
+    # 53: out of memory or disk. 57: cancelled. 58: I/O error. Internal errors (XX) are excluded: they may be permanent.
     return (sqlstate(error) or "").startswith(("53", "57", "58"))
 
 
 def retrying(transition: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:
     """
-    Return what `transition` returns, running it again when PostgreSQL ended it in favour of another one.
+    Call `transition` and return its result, retrying after a serialization failure, a deadlock or a lock timeout.
 
-    Inside a caller's `atomic()` it runs once: only the caller can repeat what came before.
+    There is no retry inside the caller's `atomic()` block, because only the caller can repeat the whole transaction.
     """
     for attempt in range(1, attempts + 1):
         try:

@@ -11,10 +11,11 @@ from django_pgbus.postgres.statement import Statement
 
 MOST_STEPS: Final = 1_000_000
 
-# setval() is not atomic with the read before it: another session could pass the target in between, and get its numbers
-# again. So a gap of up to `steps` is closed by nextval(), which also needs only USAGE. Only a larger gap, which other
-# sessions cannot use up between two function calls, is closed by setval(); the advisory lock keeps two of those apart.
-# The gap is measured by nextval() because pg_sequence_last_value() is NULL after ALTER SEQUENCE RESTART.
+# setval() is not atomic with the preceding read: another session could pass the target in between, and its numbers would
+# then be issued twice. A gap of up to `steps` is therefore closed with nextval(), which also needs only the USAGE
+# privilege. setval() is used only for a larger gap, which other sessions cannot use up between two function calls. The
+# advisory lock prevents two concurrent setval() calls. The gap is measured with nextval() because
+# pg_sequence_last_value() is NULL after ALTER SEQUENCE RESTART.
 ADVANCE = Statement(
     sql="""
     WITH behind AS MATERIALIZED (
@@ -48,9 +49,10 @@ ADVANCE = Statement(
 
 def advance(name: str, highest: int, *, using: str | None = None) -> bool:
     """
-    Make a sequence return only numbers above `highest`; return whether it was behind and was moved.
+    Make a sequence return only numbers above `highest`. Return whether it had to be advanced.
 
-    A role without UPDATE on the sequence moves it by MOST_STEPS per call, and one without USAGE not at all.
+    A role without the UPDATE privilege advances the sequence by at most `MOST_STEPS` per call. A role without USAGE
+    cannot advance it.
     """
     with connections[using or database()].cursor() as cursor:
         cursor.execute(ADVANCE.sql, {"name": name, "highest": highest, "steps": MOST_STEPS})

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from django_pgbus.postgres.cancelling import is_running
 
-LONGEST_CACHED: Final = 8192  # characters of a statement
+LONGEST_CACHED: Final = 8192  # longer statements are analysed each time
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
 _ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
@@ -50,13 +50,14 @@ _ONLY_SEARCH_PATH: Final = re.compile(r"SET search_path = [^;]*")
 
 @dataclass(slots=True)
 class SessionState:
-    """What jobs have done to one session."""
+    """The changes that jobs have made to one database session."""
 
     changed: bool = False
     cursors: list[tuple[Any, Any]] = field(default_factory=list)  # server-side cursors, each with its job's scope
-    # django-tenants sends `SET search_path` before its queries, so that statement alone is no change there.
+    # django-tenants sends `SET search_path` before its queries. With django-tenants, that statement does not count as a
+    # change to the session.
     has_tenants: bool = False
-    search_path: str | None = None  # the last such statement
+    search_path: str | None = None  # the most recent `SET search_path` statement
     search_path_changed: bool = False
 
     def is_change(self, sql: str) -> bool:
@@ -90,12 +91,12 @@ def state_of(session: Any) -> SessionState | None:
 def mark_changed(session: Any) -> None:
     """Record that the session must not serve another job."""
     session.pgbus_state.changed = True
-    # A pool replaces an expired connection when it comes back, also if the job itself returns it.
+    # Mark the connection as expired, so that psycopg's pool replaces it when it is returned, even by the job itself.
     session._expire_at = 0.0
 
 
 def discard(session: Any) -> None:
-    """Release the session's locks now. After a close, the server does so only some time later."""
+    """Reset the session to release its locks now. Closing the connection would release them only after a delay."""
     with contextlib.suppress(Exception):
         if not is_running(session):
             session.rollback()
@@ -103,7 +104,7 @@ def discard(session: Any) -> None:
 
 
 def changes_session(sql: str) -> bool:
-    """Return whether a statement may leave something in its session after the transaction."""
+    """Return whether a statement may change session state that outlasts the transaction."""
     if _ORM.match(sql) and ";" not in sql and "advisory" not in (lower := sql.lower()) and "set_config" not in lower:
         return False
     return _cached(sql) if len(sql) <= LONGEST_CACHED else _changes_session(sql)

@@ -1,8 +1,8 @@
-"""The statements that belong to no table."""
+"""SQL statements that do not belong to a particular table."""
 
 from django_pgbus.postgres.statement import Statement
 
-# How long the rest of this transaction waits for a lock; NULL leaves it as it is.
+# Set `lock_timeout` for the rest of this transaction. NULL leaves it unchanged.
 WAIT_AT_MOST = Statement(
     sql="""
     SELECT set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)

@@ -1,16 +1,17 @@
 """
-A deadline for connections that stay open and never answer, as when a proxy has lost its server.
+Detect connections that stay open but never respond, as when a proxy has lost its server.
 
-TCP keepalives do not find these, because the proxy acknowledges everything. A plain timeout would also end statements
-that wait for a lock or run for long. So after `patience` seconds of silence the waiting thread asks the server, on a
-second connection, whether it is working on the statement:
+TCP keepalives miss this case because the proxy acknowledges them. A plain timeout would also abort statements that are
+slow or waiting for a lock. So after `patience` seconds without a response, the waiting thread opens a second connection
+and checks whether the server is running the statement:
 
-- It is: the thread waits on, and asks again later.
-- It is not: the connection is closed and the statement raises OperationalError, like any lost connection. The server's
-  session is terminated, so that it keeps no locks.
-- The server cannot be asked: the same, after `UNCONFIRMED_ROUNDS` rounds in a row.
+- If it is, the thread keeps waiting and checks again later.
+- If it is not, the connection is closed and the statement raises OperationalError, as for any lost connection. The
+  server session is terminated to release its locks.
+- If `UNCONFIRMED_ROUNDS` checks in a row fail, the connection is also treated as lost.
 
-Silence is counted in the driver's polls of the socket, so time in which this process was paused does not count.
+Waiting time is summed over psycopg's polls of the socket, so time during which this process was suspended does not
+count.
 """
 
 from __future__ import annotations
@@ -25,14 +26,15 @@ import psycopg
 
 from django_pgbus.postgres.statement import Statement
 
-PATIENCE: Final = 5.0  # seconds
+PATIENCE: Final = 5.0
 UNCONFIRMED_ROUNDS: Final = 3
-LONGEST_POLL: Final = 0.2  # seconds that one poll counts at most; psycopg polls for 0.1
-LAST_CHANCE: Final = 0.2  # share of the patience: the answer may have been on its way while the server was asked
+LONGEST_POLL: Final = 0.2  # the most waiting time that one poll can add; psycopg polls every 0.1 s
+# Before closing, wait this fraction of `patience` longer, in case the response was sent during the check.
+LAST_CHANCE: Final = 0.2
 CONNECT_TIMEOUT: Final = 3
 
-# A process id can be reused, and means nothing on another server: the name and the age of the session must match too.
-# Behind a pooler the id is unknown, so any session of our name with a slow statement counts as ours.
+# Find the stalled session. A pid can be reused, or belong to another server, so the session's application name and age
+# must match too. Behind a pooler the pid is unknown, so any session with that name and a slow statement matches.
 FIND_SESSION = Statement(
     sql="""
     SELECT pid, state NOT LIKE 'idle%%' AND wait_event_type IS DISTINCT FROM 'Client' AS is_working
@@ -61,13 +63,13 @@ class _Server(Enum):
 
 
 class AnswerWatch:
-    """Puts the deadline on every statement of one session, COMMIT included."""
+    """Applies stall detection to every statement of one database session, including COMMIT."""
 
     def __init__(
         self, session: psycopg.Connection[Any], params: dict[str, Any] | None, patience: float = PATIENCE
     ) -> None:
-        """`params` open the second connection; without them the deadline is a plain timeout."""
-        self.silent_for = 0.0  # seconds that the current statement has had no answer; read by other threads
+        """`params` are the arguments for opening the second connection. If they are None, `patience` is a plain timeout."""
+        self.silent_for = 0.0  # seconds that the current statement has waited for a response; other threads read it
         self._pgconn = session.pgconn
         self._params = params
         self._patience = patience
@@ -86,7 +88,7 @@ class AnswerWatch:
             self.silent_for = 0.0
 
     def _watched(self, gen: Generator[Any, Any, Any]) -> Generator[Any, Any, Any]:
-        """Pass on what the driver's generator waits for; it is sent a false value after each poll that found nothing."""
+        """Wrap psycopg's wait generator to count timed-out polls. psycopg sends a false value after each such poll."""
         silence = None
         try:
             wanted = next(gen)
@@ -101,7 +103,7 @@ class AnswerWatch:
             return done.value
 
     def _silence(self) -> Generator[None]:
-        """Take one step for each poll that found nothing; raises NoAnswer."""
+        """Yield once per timed-out poll, and raise `NoAnswer` when the connection is found to be dead."""
         self.silent_for = 0.0
         unconfirmed = 0
         while unconfirmed < UNCONFIRMED_ROUNDS:
@@ -148,7 +150,7 @@ class AnswerWatch:
 
 
 def watch_answers(connection: Any, patience: float = PATIENCE) -> None:
-    """Watch each session that this connection of Django's opens, from its first statement on, in `pgbus_answers`."""
+    """Add stall detection to each session that a Django connection opens, and store the watcher as `pgbus_answers`."""
     open_session = connection.get_new_connection
 
     def open_watched_session(params: dict[str, Any]) -> Any:

@@ -1,4 +1,4 @@
-"""A statement: SQL text, and the tables whose rows it locks."""
+"""The `Statement` class, which holds and runs one SQL statement."""
 
 from __future__ import annotations
 
@@ -16,22 +16,23 @@ from django_pgbus.postgres.cursors import KeptCursors
 T = TypeVar("T")
 
 UNDEFINED_OBJECT: Final = frozenset({"42P01", "42703", "42883"})  # SQLSTATE: table, column, function
-LONGEST_CACHED: Final = 4096  # psycopg searches a longer text for its parameters each time it is sent
+LONGEST_CACHED: Final = 4096  # psycopg parses a longer statement again every time it is sent
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Statement:
     """
-    SQL text, and the tables whose rows it locks, in the order it locks them.
+    An SQL statement and the tables whose rows it locks.
 
-    `again` names those of them whose rows the transaction may have locked before, in their place: it waits for nobody then.
+    `locks` lists the tables in locking order. `again` lists those whose rows the transaction may already have locked
+    earlier, in the correct order. Locking such rows again never waits.
 
-    Runs on the connection this thread holds for the pgbus alias, hence in the caller's transaction.
-    Every parameter is cast in the text, so that server-side binding finds its type; write % as %%.
+    The statement runs on this thread's connection for the pgbus alias, and so in the caller's transaction. Cast every
+    parameter in the SQL, so that server-side binding can infer its type. Write % as %%.
 
-    `id = ANY (ARRAY[other.id])` means `id = other.id`, and `OFFSET 0` means nothing. Both keep the planner from reading
-    all of a table that was empty at its last vacuum. The first is for a worker's own connections, or for one row: see
-    docs/architecture/plans.md.
+    Two idioms keep the planner from scanning a whole table that was empty at its last vacuum: `OFFSET 0`, and `id = ANY
+    (ARRAY[other.id])` in place of `id = other.id`. Use the latter only on a worker's dedicated connections, or for a
+    single row. See docs/architecture/plans.md.
     """
 
     sql: str
@@ -40,23 +41,23 @@ class Statement:
 
     @property
     def sent(self) -> str:
-        """Return the text as it goes to the server: a long one without indentation and lines of comment."""
+        """Return the SQL to send to the server. Indentation and comment lines are removed from a long statement."""
         return self.sql if len(self.sql) <= LONGEST_CACHED else _compact(self.sql)
 
     def tuples(self, **params: Any) -> list[tuple[Any, ...]]:
-        """Run and return all rows as plain tuples, for the hot paths."""
+        """Run the statement and return all rows as plain tuples, which is faster than `rows()`."""
         return self._run(params, _tuples)
 
     def rows(self, **params: Any) -> list[Any]:
-        """Run and return all rows, columns by name."""
+        """Run the statement and return all rows as named tuples."""
         return self._run(params, _rows)
 
     def row(self, **params: Any) -> Any:
-        """Run and return the first row, or None."""
+        """Run the statement and return the first row, or None."""
         return next(iter(self.rows(**params)), None)
 
     def count(self, **params: Any) -> int:
-        """Run and return how many rows it touched."""
+        """Run the statement and return the number of affected rows."""
         return self._run(params, lambda cursor: int(cursor.rowcount))
 
     def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
@@ -91,7 +92,7 @@ def _tuples(cursor: Any) -> list[tuple[Any, ...]]:
 
 
 def _rows(cursor: Any) -> list[Any]:
-    result = cursor.pgresult  # `description` looks up the type of each column too.
+    result = cursor.pgresult  # `cursor.description` is slower, because it also looks up each column's type.
     return list(map(_row_type(tuple(map(result.fname, range(result.nfields))))._make, cursor.fetchall()))
 
 

@@ -1,4 +1,4 @@
-"""Read-only numbers of tables and transactions, for people: metrics and MCP read these."""
+"""Read-only statistics about tables and open transactions, for the metrics and the MCP tools."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django_pgbus.postgres import stats_sql
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TableStats:
-    """One table as the server's statistics have it; `vacuumed` in seconds, None if it never was."""
+    """PostgreSQL's statistics for one table. `vacuumed` is the seconds since its last vacuum, or None if it had none."""
 
     name: str
     live: int
@@ -22,10 +22,11 @@ class TableStats:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Transactions:
     """
-    What keeps vacuum from its work.
+    The ages of the oldest transaction and the oldest snapshot, which keep vacuum from removing dead rows.
 
-    `oldest` is how long the oldest transaction of this database is open, in seconds; of other roles only with the rights of
-    `pg_read_all_stats`. `held_back` is how many transactions ago the oldest snapshot was taken, by anybody in the cluster.
+    oldest: seconds for which the oldest transaction in this database has been open. Transactions of other roles are
+    included only if the current role has `pg_read_all_stats`.
+    held_back: age of the oldest snapshot in the whole cluster, as a number of transactions.
     """
 
     oldest: float
@@ -33,10 +34,10 @@ class Transactions:
 
 
 def tables(names: Iterable[str]) -> list[TableStats]:
-    """Return these tables, by name; one that is not there is left out."""
+    """Return statistics for the named tables, sorted by name. Tables that do not exist are omitted."""
     return [TableStats(**row._asdict()) for row in stats_sql.TABLES.rows(names=sorted(names))]
 
 
 def transactions() -> Transactions:
-    """Return how old the oldest transaction and the oldest snapshot are; our own count for nothing."""
+    """Return the ages of the oldest transaction and the oldest snapshot, ignoring the current session."""
     return Transactions(**stats_sql.TRANSACTIONS.row()._asdict())

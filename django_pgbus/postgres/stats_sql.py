@@ -1,4 +1,4 @@
-"""The statements behind `stats.py`: the server's own statistics, no row of a table is read."""
+"""The SQL for `stats.py`. It reads only PostgreSQL's statistics views, not the tables themselves."""
 
 from django_pgbus.postgres.statement import Statement
 
@@ -16,8 +16,8 @@ TABLES = Statement(
     """
 )
 
-# A snapshot holds back vacuum in every database of the cluster where it sees shared rows; a slot does for as long as it
-# stands, used or not.
+# Snapshots of all databases count, because they hold back the vacuum of shared rows. A replication slot holds back vacuum
+# for as long as it exists, even if it is unused.
 TRANSACTIONS = Statement(
     sql="""
     SELECT greatest(0, max(held.seconds))::float8 AS oldest,

@@ -1,4 +1,4 @@
-"""A time limit for the statements of people and monitors, which ends with the transaction."""
+"""A temporary `statement_timeout` for the queries of the admin and of monitoring tools."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Final
 
 from django_pgbus.postgres.statement import Statement
 
-CANCELED: Final = "57014"  # the SQLSTATE of a statement that took too long
+CANCELED: Final = "57014"  # the SQLSTATE of a statement that was cancelled or timed out
 
-# Never longer than the project itself allows.
+# If the project has configured a shorter timeout, that timeout is kept.
 LIMIT_TIME = Statement(
     sql="""
     SELECT setting AS before,
@@ -26,7 +26,12 @@ RESTORE_TIME = Statement(sql="SELECT set_config('statement_timeout', %(before)s:
 
 @contextmanager
 def time_limited(milliseconds: int) -> Iterator[None]:
-    """Let no statement take longer; inside a transaction, whose end (or savepoint) restores it after an error."""
+    """
+    Limit each statement in the block to `milliseconds`.
+
+    Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
+    timeout.
+    """
     before = LIMIT_TIME.row(most=milliseconds).before
     yield
-    RESTORE_TIME.row(before=before)  # we may stand inside the request's own transaction
+    RESTORE_TIME.row(before=before)  # The transaction may be the request's, and continue after this block.

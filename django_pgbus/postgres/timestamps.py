@@ -1,7 +1,8 @@
 """
-Times on the hot paths, as microseconds since 1970.
+Convert between datetimes and microseconds since 1970, the form in which the hot paths read timestamps.
 
-Django reads a `timestamptz` in Python, which takes a quarter of all that a short job costs; a number is read in C.
+Django parses a `timestamptz` in Python, which would account for a quarter of the cost of a short job. Integers are
+parsed in C.
 """
 
 from __future__ import annotations
@@ -13,11 +14,11 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def moment(microseconds: int) -> datetime:
-    """Return the time, in UTC."""
-    # Exact for the next two centuries, and twice as fast as a sum.
+    """Return the UTC datetime for a number of microseconds since 1970."""
+    # Exact for the next two centuries, and twice as fast as adding a timedelta to the epoch.
     return datetime.fromtimestamp(microseconds / 1e6, UTC)
 
 
 def microseconds(time: datetime) -> int:
-    """Return an aware time as microseconds since 1970."""
+    """Return an aware datetime as microseconds since 1970."""
     return (time - _EPOCH) // timedelta(microseconds=1)

@@ -1,10 +1,18 @@
 """
-The worker: what runs for ever, and the only place that waits or starts threads.
+The worker: the long-running processes that `manage.py runworker` starts.
 
-`runworker` is a supervisor and N spawned processes. A job that was claimed is in the end settled, handed back
-without counting an attempt (a stop that was asked for), or released with its attempt counted if it had started (a
-process that died): by the supervisor at once, by its lapsed lease if the supervisor is gone too. Nothing is handed
-back before the process that ran it has ended. One demand to stop drains, the second stops at once, the third kills;
-none is ever waited for longer than the grace and a margin. A lost database is waited for, and every wait obeys
-signals. A child that loses its supervisor drains by itself.
+`runworker` becomes a supervisor process, which spawns the worker processes that claim and run jobs. Start reading at
+`run.py` for the supervisor and at `process.py` for a worker process.
+
+- `supervisor/` starts, replaces and stops worker processes, and requeues their jobs after a crash.
+- `loops/` holds the background threads that claim jobs, store outcomes, send heartbeats and do maintenance.
+- `pools/` holds the threads and the event loop in which jobs run.
+- `isolation/` keeps one job's connections, threads and subprocesses from affecting the next job.
+- `ipc/` holds the pipe and shared memory between a worker process and the supervisor.
+- `config.py` and `options.py` parse the configuration, and `shutdown.py` handles stop signals.
+- `models.py`, `sql.py` and `stats.py` cover the tables of running workers and of leader election.
+
+A job that a shutdown interrupts is requeued once its process has exited, and no attempt is counted. After a crash, a
+job that had started counts as an attempt. If the supervisor dies, its worker processes drain and exit. If they die too,
+their jobs are requeued when the leases expire.
 """

@@ -1,9 +1,9 @@
 """
-`runworker --reload`: one process that starts anew when code changes.
+`runworker --reload`: a single worker process that restarts when code changes. For development only.
 
-Django's reloader owns the main thread and its signals, so the worker runs beside it, without supervisor, children
-or health endpoint, and is told to drain when the reloader leaves. What has not ended after `SECONDS` is cut off; its
-lease lapses and it runs again. For development only.
+Django's autoreloader owns the main thread and the signal handlers, so the worker runs in another thread, without a
+supervisor or a health endpoint. The worker is asked to drain when the autoreloader exits. A job that is still running
+after `SECONDS` is cut off, and runs again when its lease expires.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _serving: list[threading.Thread] = []
 
 
 def work(plan: WorkerPlan, main: str = MAIN) -> int:
-    """Run the reloader; it leaves this process by SystemExit, or returns after Ctrl-C."""
+    """Run the worker under Django's autoreloader, which raises SystemExit on a code change and returns after Ctrl-C."""
     try:
         autoreload.run_with_reloader(_serve, plan, main)
     finally:
@@ -36,7 +36,7 @@ def work(plan: WorkerPlan, main: str = MAIN) -> int:
 
 
 def _serve(plan: WorkerPlan, main: str) -> None:
-    # An error of a module that changed is raised here, and the reloader waits for the next change.
+    # If a changed module failed to import, raise that error here. The autoreloader then waits for the next change.
     autoreload.raise_last_exception()
     _serving.append(threading.current_thread())
     if plan.process.log_level is not None:
@@ -45,7 +45,7 @@ def _serve(plan: WorkerPlan, main: str) -> None:
 
 
 def _drain() -> None:
-    """Ask the worker to end; before the interpreter shuts down, since then no thread can start any more."""
+    """Stop the worker. This must happen before the interpreter shuts down, because no thread can be started after that."""
     deadline = time.monotonic() + SECONDS
     for thread in _serving:
         demands().ask(Level.DRAIN)

@@ -1,4 +1,4 @@
-"""The output of a worker: its log on the terminal, its start-up line, and flushing before it exits."""
+"""A worker's console output: logging to stderr, the start-up message, and flushing before exit."""
 
 from __future__ import annotations
 
@@ -25,7 +25,11 @@ LEVELS: Final = {0: logging.WARNING, 1: logging.INFO, 2: logging.DEBUG, 3: loggi
 
 
 def log_to_stderr(level: int) -> None:
-    """Print our lines from `level` on; a project that has set up our logger keeps its handlers and its level."""
+    """
+    Log pgbus messages of at least `level` to stderr.
+
+    Handlers and levels that the project has configured take priority.
+    """
     logger = logging.getLogger("django_pgbus")
     if logger.level == logging.NOTSET:
         logger.setLevel(level)
@@ -36,7 +40,7 @@ def log_to_stderr(level: int) -> None:
 
 
 def announce_start(plan: WorkerPlan) -> None:
-    """Send `worker_started`."""
+    """Send the `worker_started` signal."""
     process = plan.process
     signals.worker_started.send_robust(
         sender=None,
@@ -61,7 +65,7 @@ def _database_label(alias: str) -> str:
 
 
 def write_whole_lines() -> None:
-    """Make print() write each line at once. A pipe or file gets blocks by default, and a kill loses the last one."""
+    """Make stdout and stderr line-buffered. Pipes and files are block-buffered, so killing the process would lose output."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and not stream.closed:
             stream.reconfigure(line_buffering=True)
@@ -70,7 +74,7 @@ def write_whole_lines() -> None:
 def exit_now(code: int) -> NoReturn:
     """Call os._exit() after flushing the output. A stuck job may hold a lock, so wait at most FLUSH_SECONDS."""
     try:
-        # One thread each: a blocked stream must not hold back the others.
+        # Flush each output in a separate thread, so that a blocked one does not delay the others.
         flushes = (_flush_logging, _flush_stdout, _flush_stderr, partial(sentry.flush, FLUSH_SECONDS))
         deadline = time.monotonic() + FLUSH_SECONDS
         for thread in [thread for flush in flushes if (thread := _in_background(flush))]:
@@ -87,7 +91,7 @@ def _in_background(flush: Callable[[], None]) -> threading.Thread | None:
     thread = threading.Thread(target=quietly, name="pgbus-flush", daemon=True)
     try:
         thread.start()
-    except RuntimeError:  # The interpreter is shutting down, or the system has no thread left.
+    except RuntimeError:  # The interpreter is shutting down, or the thread limit is reached.
         quietly()
         return None
     return thread

@@ -1,4 +1,4 @@
-"""`--database`: this process and its children work on the pgbus tables of another alias than the settings name."""
+"""The `--database` option, which overrides PGBUS["DATABASE"] in the current process."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django_pgbus.conf import database
 
 
 def use_database(alias: str) -> None:
-    """Make `alias` the database of pgbus in this process; raises ValueError with a sentence."""
+    """Make pgbus use the database `alias` in this process. Raise ValueError if the alias is not in DATABASES."""
     if alias not in connections:
         raise ValueError(f"There is no database {alias!r}; DATABASES has {', '.join(sorted(connections))}.")
     if alias == database():

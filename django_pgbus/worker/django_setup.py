@@ -1,13 +1,13 @@
 """
-Setting up Django in a worker process as it is set up in the supervisor.
+Set up Django in a worker process with the same settings as in the supervisor.
 
-A spawned process imports the settings module anew. Three things do not reach it that way:
+A spawned process imports the settings module again, which misses three things:
 
-- What `manage.py` does in `main()` to prepare the settings. If they cannot be loaded, the process runs that script
-  again, up to the point where `runworker` would begin.
-- The arguments of `settings.configure()` in any other program. They are sent along.
-- What a test runner has changed. The names of the databases are always sent along, so that a process never works on
-  another database than its supervisor; under a test, so are the overridden settings.
+- Whatever `manage.py` does in `main()` to prepare the settings. If the settings cannot be loaded, the process reruns
+  that script up to the point where `runworker` would start.
+- The arguments of `settings.configure()` in any other program. The supervisor sends them to the process.
+- Changes made by a test runner. The supervisor always sends its database names, so that both processes use the same
+  databases. In a test, it also sends the overridden settings.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from django.db import connections
 from django_pgbus.worker import under_test
 
 MEMORY_MAIL: Final = "django.core.mail.backends.locmem.EmailBackend"
-# Outside tests these are read anew by each process: credentials may be rotated.
+# These database settings are sent only in tests. Otherwise each process reads them again, since credentials may rotate.
 ADDRESS: Final = ("HOST", "PORT", "USER", "PASSWORD")
 
 _running_entry_point = False
@@ -36,23 +36,23 @@ _running_entry_point = False
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Project:
-    """What a worker process cannot read from the settings module. It may hold secrets, so it shows no values."""
+    """The configuration that the supervisor sends to a worker process. Its repr omits settings, which may hold secrets."""
 
-    script: str | None = None  # path of the program whose command line started the worker
-    module: str | None = None  # its name instead, if it was run with `python -m`
+    script: str | None = None  # path of the script that started the worker, usually manage.py
+    module: str | None = None  # name of the module instead, if the worker was started with `python -m`
     databases: dict[str, dict[str, Any]] = field(default_factory=dict, repr=False)
-    forbidden: tuple[str, ...] = ()  # aliases
-    # Pickled one by one: loading a value may import code that needs the settings.
+    forbidden: tuple[str, ...] = ()  # database aliases that the process must not connect to
+    # Each setting is pickled separately, because unpickling a value may import code that needs the settings.
     configured: dict[str, bytes] = field(default_factory=dict, repr=False)
     overridden: dict[str, bytes] = field(default_factory=dict, repr=False)
 
 
 class _EntryPointReached(BaseException):
-    """Leaves the project's script once it has set Django up."""
+    """Raised to exit the project's `manage.py` once that script has set up Django."""
 
 
 def describe(*, from_command_line: bool) -> Project:
-    """Return the project as this process has it; raises ImproperlyConfigured."""
+    """Collect this process's configuration for its worker processes. May raise ImproperlyConfigured."""
     in_test = under_test.is_test_run()
     if in_test:
         under_test.check_test_can_start_worker()
@@ -124,7 +124,7 @@ def set_up(project: Project | None) -> None:
         entry = settings.DATABASES.get(alias)
         if entry is not None and any(entry.get(key, "") != value for key, value in values.items()):
             entry.update(values)
-            for connection in connections.all(initialized_only=True):  # The script may have connected already.
+            for connection in connections.all(initialized_only=True):  # manage.py may already have connected.
                 connection.close()
                 if hasattr(connection, "close_pool"):
                     connection.close_pool()
@@ -155,7 +155,7 @@ def _run_entry_point(project: Project) -> bool:
             runpy.run_path(project.script, run_name="__main__")
     except _EntryPointReached:
         return True
-    except SystemExit:  # Django's answer to settings that do not load; the caller has the reason.
+    except SystemExit:  # Django exits if the settings fail to load. The caller re-raises the original error.
         return False
     finally:
         _running_entry_point = False
@@ -163,6 +163,6 @@ def _run_entry_point(project: Project) -> bool:
 
 
 def leave_entry_point() -> None:
-    """Return to `set_up` if it is running the project's script; otherwise do nothing."""
+    """If `set_up` is rerunning `manage.py`, abort the script by raising an exception. Otherwise do nothing."""
     if _running_entry_point:
         raise _EntryPointReached

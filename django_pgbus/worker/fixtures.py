@@ -37,7 +37,7 @@ def _reserve_id(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
 
 
 def _assign_position(*, instance: Any, raw: bool, **kwargs: Any) -> None:
-    """Put a loaded job at the end of its queue: a running worker does not look at positions that it has passed."""
+    """Put a loaded job at the end of its queue, because running workers do not scan positions that they have passed."""
     if raw:
         instance.position = NextPosition()
 
@@ -71,13 +71,13 @@ def _create_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
 
 
 def _forget_transaction_id(*, instance: Any, raw: bool, **kwargs: Any) -> None:
-    """Drop the cursor's pending observation: its transaction id means nothing in another cluster."""
+    """Clear a loaded stream cursor's pending position and transaction id. The id is meaningless in another cluster."""
     if raw:
         instance.pending_head, instance.pending_xid = 0, None
 
 
 def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
-    """Let an empty log continue after the loaded cursor: a fixture holds no entries, and positions must not repeat."""
+    """Make an empty stream continue after the loaded cursor. Fixtures contain no entries, and positions must not repeat."""
     if raw and using == database():
         stream = Cursor.objects.using(using).filter(pk=instance.pk).values_list("group__stream", flat=True).first()
         if stream is not None and not logs_sql.READ.of(stream).tuples(after=0, limit=1):

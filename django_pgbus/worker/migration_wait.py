@@ -1,4 +1,4 @@
-"""Checking the database before the worker starts. In a deploy, it may not be up or migrated yet."""
+"""Wait for the database before the worker starts. During a deployment it may not be up or migrated yet."""
 
 from __future__ import annotations
 
@@ -23,10 +23,11 @@ from django_pgbus.worker.shutdown import Demands, Level
 
 PATIENCE: Final = 60.0
 LOOK_EVERY: Final = 1.0
-MOST_REFUSALS: Final = 3  # in a row: a server that was just created may get its roles and databases a moment later
+# Consecutive rejected logins before giving up. A new server may get its roles and databases shortly after it starts.
+MOST_REFUSALS: Final = 3
 LABEL: Final = "pgbus"
 
-# Only what no worker can do without; pgbus_doctor checks the rest.
+# Checks only the privileges that every worker needs. pgbus_doctor checks the rest.
 MISSING_PRIVILEGES = Statement(
     sql="""
     SELECT name, string_agg(privilege, ', ') AS privileges
@@ -52,14 +53,14 @@ def _connected() -> Iterator[Any]:
 
 
 def missing_migrations() -> list[str]:
-    """Return the migrations of the project that the pgbus database lacks, as app.name; raises DatabaseError."""
+    """Return the project's unapplied migrations on the pgbus database, as "app.name". May raise DatabaseError."""
     with _connected() as connection:
         try:
             executor = MigrationExecutor(connection)
             plan = executor.migration_plan(executor.loader.graph.leaf_nodes())
         except DatabaseError:
             raise
-        except Exception:  # A broken migration of another app is for `migrate` to report.
+        except Exception:  # Another app has a broken migration. Leave it to `migrate` to report that.
             applied = MigrationRecorder(connection).applied_migrations()
             return [f"{LABEL}.{name}" for name in _our_migrations() if (LABEL, name) not in applied]
         return [f"{migration.app_label}.{migration.name}" for migration, _ in plan]
@@ -72,17 +73,18 @@ def _our_migrations() -> list[str]:
 
 
 def missing_privileges() -> list[str]:
-    """Return what the worker's role needs and lacks, as "PRIVILEGES on table"; raises DatabaseError."""
+    """Return the required privileges that the worker's role lacks, as "PRIVILEGES on table". May raise DatabaseError."""
     with _connected():
         return [f"{row.privileges} on {row.name}" for row in MISSING_PRIVILEGES.rows()]
 
 
 def wait_for_migrations(wishes: Demands, *, seconds: float = PATIENCE) -> list[str]:
     """
-    Wait until the database has the migrations of pgbus, and return those that it still lacks.
+    Wait up to `seconds` for the pgbus migrations to be applied, and return those that are still missing.
 
-    Says once what it waits for. Returns early when asked to stop. Migrations of other apps only get a warning: they may
-    be held back on purpose. Raises OperationalError when the server refuses the login, or is still away at the end.
+    The reason for waiting is logged once. A shutdown request ends the wait early. Unapplied migrations of other apps
+    only cause a warning, because they may be held back on purpose. Raise OperationalError if the server rejects the
+    login or is still unreachable at the deadline.
     """
     deadline = time.monotonic() + seconds
     said = False

@@ -1,4 +1,4 @@
-"""Who works: one row per living process, and who is the dispatcher."""
+"""Models for the running worker processes and for leader election."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class Worker(models.Model):
-    """A worker process, one row per incarnation (semantics 1.7)."""
+    """A worker process. Every start creates a row with a new id, and the process updates it with each heartbeat."""
 
     id = models.UUIDField(_("ID"), primary_key=True)
     supervisor = models.UUIDField(_("supervisor"), null=True)
@@ -18,7 +18,7 @@ class Worker(models.Model):
     pid = models.IntegerField(_("process ID"))
     version = models.CharField(_("version"), max_length=50)
     queues = models.TextField(_("queues"))
-    streams = models.TextField(_("streams"), db_default="")  # the groups it follows, STREAM/GROUP
+    streams = models.TextField(_("streams"), db_default="")  # its consumer groups, as STREAM/GROUP
     capacity = models.IntegerField(_("threads"))
     running = models.IntegerField(_("running jobs"), db_default=0)
     superseded = models.IntegerField(_("superseded runs"), db_default=0)
@@ -39,7 +39,7 @@ class Worker(models.Model):
 
 
 class Election(models.Model):
-    """Who does the work that one process of the cluster is enough for, and until when."""
+    """The current holder of a leader role (`office`) that only one process may have, and when its term expires."""
 
     office = models.CharField(max_length=50, primary_key=True)
     worker = models.UUIDField()

@@ -1,4 +1,4 @@
-"""What a person types after an option of `runworker`, as a value, or a sentence that says what is wrong."""
+"""Argument types for the options of `runworker`. Each parses a string or raises ArgumentTypeError."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ UNITS: Final = {"": 1, "B": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 
 
 
 def seconds(text: str) -> float:
-    """Return a number of seconds from 0 on."""
+    """Parse a number of seconds that may be zero."""
     try:
         value = float(text)
     except ValueError:
         raise ArgumentTypeError(f"{text!r} is no number of seconds.") from None
-    if not 0 <= value < math.inf:  # NaN is neither
+    if not 0 <= value < math.inf:  # also rejects NaN
         raise ArgumentTypeError(f"A number of seconds is finite and not negative; {text!r} is not.")
     return value
 
 
 def some_seconds(text: str) -> float:
-    """Return a number of seconds above 0."""
+    """Parse a number of seconds greater than zero."""
     if (value := seconds(text)) == 0:
         raise ArgumentTypeError("This takes a number of seconds above 0.")
     return value
 
 
 def count(text: str) -> int:
-    """Return a whole number from 1 on."""
+    """Parse a positive integer."""
     try:
         value = int(text)
     except ValueError:
@@ -40,7 +40,7 @@ def count(text: str) -> int:
 
 
 def size(text: str) -> int:
-    """Return a number of bytes: 512M, 1.5G, 300000K; a unit is 1024 of the one below."""
+    """Parse a size such as 512M, 1.5G or 300000K into bytes. The units are powers of 1024."""
     bare = text.strip().upper().removesuffix("B").removesuffix("I")
     unit = bare[-1:] if bare[-1:].isalpha() else ""
     try:
@@ -53,7 +53,7 @@ def size(text: str) -> int:
 
 
 def address(text: str) -> tuple[str, int]:
-    """Return host and port: 8001 for every address, 127.0.0.1:8001 or [::1]:8001 for one."""
+    """Parse "8001", "127.0.0.1:8001" or "[::1]:8001" into (host, port). An empty host means all interfaces."""
     host, _, port = text.rpartition(":")
     if not (port.isascii() and port.isdigit() and int(port) < 1 << 16):
         raise ArgumentTypeError(f"{text!r} is no port; write 8001, or 127.0.0.1:8001.")
@@ -71,7 +71,7 @@ def _is_ipv6(host: str) -> bool:
 
 
 def name(text: str) -> str:
-    """Return the name of a worker."""
+    """Validate and return a worker name."""
     if not 0 < len(text) < 64 or not text.isprintable():
         raise ArgumentTypeError(f"The name of a worker has 1 to 63 printable characters, {text!r} has {len(text)}.")
     return text

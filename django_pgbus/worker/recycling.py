@@ -1,4 +1,4 @@
-"""When a process is to be replaced by a fresh one: after so many jobs, so much memory, or so long."""
+"""Decide when to replace a worker process because of its job count, memory use or age."""
 
 from __future__ import annotations
 
@@ -9,15 +9,16 @@ from typing import Final
 
 from django_pgbus.worker.config import ProcessPlan
 
-SPREAD: Final = 0.1  # processes that start together do not all end together
+# Shorten the age limit by up to this fraction, so that processes that started together do not all exit together.
+SPREAD: Final = 0.1
 
 
 def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, spread: float = 0.0) -> str | None:
     """
-    Return why this process has done its share, as words for a log line, or None.
+    Return which limit this process has reached, as a phrase for the log, or None.
 
-    `memory` in bytes, `age` in seconds; `spread` (0 to 1, drawn once per process) brings the age limit forward
-    by up to a tenth.
+    `memory` is in bytes and `age` in seconds. `spread` is a random number from 0 to 1, chosen once per process, that
+    lowers the age limit by up to 10%.
     """
     if plan.max_jobs is not None and jobs >= plan.max_jobs:
         return f"{jobs} jobs done"
@@ -29,7 +30,7 @@ def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, 
 
 
 def resident_memory() -> int:
-    """Return the memory this process has in use, in bytes; where the system does not say, the most it ever had."""
+    """Return this process's resident memory in bytes. Without /proc, return its peak memory instead."""
     try:
         pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1])
     except (OSError, ValueError, IndexError):

@@ -1,4 +1,4 @@
-"""`runworker`, from a plan to an exit code."""
+"""The body of `runworker`: check the database, open the health endpoint and run the supervisor."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ class CannotStart(Exception):
 
 def work(plan: WorkerPlan) -> int:
     """
-    Work as planned and return the exit code.
+    Run the worker that `plan` describes and return its exit code.
 
-    Takes over the signals of this process meanwhile. Raises CannotStart.
+    The process's signal handlers are replaced until this returns. Raise `CannotStart` if the worker fails to start.
     """
     try:
         if plan.process.reload and under_test.adopt_test_databases():
@@ -63,7 +63,7 @@ def work(plan: WorkerPlan) -> int:
 
 @contextlib.contextmanager
 def _allowed_to_spawn() -> Iterator[None]:
-    """Lift the ban on children in a daemonic process, as in `test --parallel`: ours end with their parent."""
+    """Let a daemonic process have children, as needed under `test --parallel`. Worker processes exit with their parent."""
     process = multiprocessing.current_process()
     was_daemon, process.daemon = process.daemon, False
     try:
@@ -96,7 +96,8 @@ def _await_database(wishes: Demands) -> None:
 
 
 def _check_privileges() -> None:
-    with contextlib.suppress(OperationalError):  # It was there a moment ago: the worker processes wait for it.
+    # The database was just reachable. The worker processes will wait for it.
+    with contextlib.suppress(OperationalError):
         if lacking := missing_privileges():
             raise CannotStart(
                 f"The database role lacks {' and '.join(lacking)}. Grant the privileges, check that the tables exist, "

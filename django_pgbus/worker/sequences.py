@@ -12,7 +12,7 @@ from typing import Any, Final
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.worker import sequences_sql as sql
 
-LOGS_PER_STATEMENT: Final = 20  # Each log takes a lock per partition.
+LOGS_PER_STATEMENT: Final = 20  # Reading a stream's table takes one lock per partition.
 
 
 def usage() -> list[Any]:

@@ -1,10 +1,11 @@
-"""The statements that find sequences that are behind their tables. They only read, each table at the end of an index."""
+"""SQL that finds sequences that are behind their tables. It reads only the last entries of indexes."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# Jobs and batches share one sequence. The index of pgbus_messages starts with the level, so the highest position takes
-# one step per level. A row with a `stream` stands for a log that this role may read; HIGHEST_ENTRY has its number.
+# Jobs and batches share one sequence. The index of pgbus_messages starts with the level, so finding the highest position
+# takes one lookup per level. Each stream that this role may read yields a row with `stream` set. `HIGHEST_ENTRY` then
+# reads that stream's highest position.
 HIGHEST = Statement(
     sql="""
     WITH used (sequence, highest, stream) AS (

@@ -1,12 +1,12 @@
 """
-How urgently this process is asked to stop.
+Turn stop signals into a shutdown stage for this process.
 
-The supervisor counts: the first SIGTERM, SIGINT or SIGQUIT drains, the second stops at once, the third kills. A
-child does not count, since the same wish may reach it twice (systemd signals the whole group, and the supervisor
-forwards): SIGTERM and SIGINT drain however often they come, SIGQUIT stops at once.
+The supervisor counts signals: the first SIGTERM, SIGINT or SIGQUIT drains, the second stops at once, and the third
+kills. A worker process does not count them, because it can receive one request twice: from systemd, which signals every
+process, and from the supervisor. In a worker process, SIGTERM and SIGINT always drain and SIGQUIT stops at once.
 
-A handler only sets a number and writes a byte: setting a threading.Event in it could wait for a lock that the
-interrupted thread holds.
+The signal handlers only set a number and write a byte to a pipe. Setting a threading.Event could deadlock on a lock
+that the interrupted thread holds.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT)
 
 
 class Level(IntEnum):
-    """How urgent it is."""
+    """How urgently a process has been asked to shut down."""
 
     RUN = 0
-    DRAIN = 1  # finish what runs within the grace
-    NOW = 2  # end what runs, hand it back
+    DRAIN = 1  # let running jobs finish within the grace period
+    NOW = 2  # interrupt running jobs and requeue them
     KILL = 3
 
 
 class Demands:
-    """What was asked of this process, with a file descriptor that becomes readable when that changes."""
+    """The shutdown stage requested for this process, with a file descriptor that becomes readable on each request."""
 
     def __init__(self) -> None:
         self.level = Level.RUN
@@ -44,29 +44,29 @@ class Demands:
         os.set_blocking(self._writer, False)
 
     def fileno(self) -> int:
-        """Return the descriptor to wait on; `settle` empties it."""
+        """Return the file descriptor to wait on. `settle` clears it."""
         return self._reader
 
     def ask(self, level: Level) -> None:
-        """Ask for `level`, from any thread; never takes an earlier demand back."""
+        """Request the shutdown stage `level`, unless a more urgent one was already requested. Any thread may call this."""
         if level > self.level:
             self.level = level
         self.poke()
 
     def poke(self) -> None:
-        """Wake whoever waits, from any thread or signal handler."""
-        with contextlib.suppress(OSError):  # Full: it wakes up anyway. Closed: nobody waits.
+        """Wake the thread that waits on the file descriptor. Any thread or signal handler may call this."""
+        with contextlib.suppress(OSError):  # A full pipe is already readable, and a closed pipe has no reader.
             os.write(self._writer, b"\0")
 
     def settle(self) -> Level:
-        """Empty the descriptor and return the level."""
+        """Clear pending wake-ups from the pipe and return the requested shutdown stage."""
         with contextlib.suppress(OSError):
             while os.read(self._reader, 4096):
                 pass
         return self.level
 
     def wait(self, seconds: float) -> Level:
-        """Return the level after `seconds`, or earlier if somebody spoke."""
+        """Wait up to `seconds` for a shutdown request or a wake-up, and return the requested shutdown stage."""
         with selectors.PollSelector() as selector:  # select() fails on descriptors above 1023.
             selector.register(self._reader, selectors.EVENT_READ)
             selector.select(seconds)
@@ -74,27 +74,27 @@ class Demands:
 
     def install(self, *, supervised: bool = False) -> bool:
         """
-        Take over the signals of this process; return whether that was possible.
+        Install the handlers for the stop signals, and return whether that was possible.
 
-        It is not outside the main thread (autoreload), where somebody else must call `ask`.
+        It is possible only in the main thread. Under the autoreloader, the main thread must call `ask` instead.
         """
         if threading.current_thread() is not threading.main_thread():
             return False
         for number in STOP_SIGNALS:
             self._before[number] = signal.signal(number, self._told if supervised else self._counted)
         if not supervised:
-            # A child's descriptors may live on in processes its jobs started: its end is told by the kernel.
+            # Detect a child's exit by SIGCHLD. Its pipes may stay open in subprocesses that its jobs started.
             self._before[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, self._woken)
         return True
 
     def restore(self) -> None:
-        """Give the signals back to whoever had them."""
+        """Restore the previous signal handlers."""
         while self._before:
             number, handler = self._before.popitem()
             signal.signal(number, handler if handler is not None else signal.SIG_DFL)
 
     def close(self) -> None:
-        """Restore the signals and free the descriptors."""
+        """Restore the previous signal handlers and close the pipe."""
         self.restore()
         os.close(self._reader)
         os.close(self._writer)
@@ -111,5 +111,5 @@ class Demands:
 
 @cache
 def demands() -> Demands:
-    """Return the demands on this process: one, as its signals are."""
+    """Return the single `Demands` instance of this process."""
     return Demands()

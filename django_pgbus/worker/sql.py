@@ -1,9 +1,9 @@
-"""The statements of the workers' own rows: liveness, who is the dispatcher, and what there is to sweep."""
+"""SQL for worker heartbeats, the election of the dispatcher (the maintenance leader), and the dispatcher's checks."""
 
 from django_pgbus.postgres import Statement
 
-# A row that somebody deleted under a living process comes back with its next beat. The dispatcher renews its term
-# with it. Where another is taking a lapsed term, this waits for that one, and finds that the row is its own no more.
+# Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher, also renew its
+# term. If another worker is taking over an expired term, the statement waits for that worker and then renews nothing.
 BEAT = Statement(
     sql="""
     WITH beaten AS (
@@ -37,8 +37,8 @@ BEAT = Statement(
     locks=("workers", "election"),
 )
 
-# A worker asks only when there is no dispatcher: an idle process writes its own row and nothing else. Who has no beat
-# (the probe for AppSignal) renews its term by asking again.
+# Acquire or renew a leader role. A worker tries this only when there is no dispatcher, so that an idle worker writes only
+# its own row. The AppSignal probe has no heartbeat, and renews its term by running this statement again.
 RUN_FOR_OFFICE = Statement(
     sql="""
     INSERT INTO pgbus_election AS election (office, worker, until)
@@ -69,7 +69,7 @@ LEAVE = Statement(
     locks=("workers",),
 )
 
-# Shown as silent for an hour, then forgotten.
+# Delete the rows of workers that have sent no heartbeat for an hour. Until then they are shown as unresponsive.
 FORGET_SILENT = Statement(
     sql="""
     DELETE FROM pgbus_workers
@@ -85,8 +85,8 @@ FORGET_SILENT = Statement(
     locks=("workers",),
 )
 
-# What the project has any of, so that the sweeps of all it does not use are one statement together. Not of what
-# retention purges: the first living row of such a table may stand behind a great many dead ones.
+# Find out in one statement which features have rows, so that the sweeps of unused features can be skipped. Tables that
+# retention purges are left out, because finding their first live row can mean reading many dead rows.
 IN_USE = Statement(
     sql="""
     SELECT EXISTS (SELECT FROM pgbus_delayed)
@@ -100,7 +100,7 @@ IN_USE = Statement(
     """
 )
 
-# A server on which this is older than it was has lost subscriptions.
+# When subscriptions were last declared. If this time goes backwards, as after a failover, subscriptions have been lost.
 LAST_DECLARED = Statement(
     sql="""
     SELECT coalesce(extract(epoch FROM max(declared_at)), 0)::float8 AS seconds

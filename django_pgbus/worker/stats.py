@@ -1,4 +1,4 @@
-"""Read-only numbers of the workers, for people: who beats, who fell silent, who is deaf, who serves a queue."""
+"""Read-only status of the worker processes: their health and the queues that they serve."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ MOST_WORKERS: Final = 1_000
 
 
 class Health(StrEnum):
-    """How a worker process is, the worst that is true of it."""
+    """The health of a worker process. If several values apply, the first one listed is used."""
 
-    SILENT = "silent"  # no beat for a lease: dead, hanging, or cut off from the database
-    DRAINING = "draining"  # was asked to stop; finishes what runs
-    DEAF = "deaf"  # works, but only finds new jobs when it polls
+    SILENT = "silent"  # no heartbeat for a whole lease: dead, hung or cut off from the database
+    DRAINING = "draining"  # asked to stop, and finishing its running jobs
+    DEAF = "deaf"  # receives no notifications, so it finds new jobs only by polling
     BEATING = "beating"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkerStats:
-    """One worker process now; `lease` and `silent_for` in seconds."""
+    """The current status of a worker process. `lease` and `silent_for` (time since its last heartbeat) are in seconds."""
 
     id: UUID
     supervisor: UUID | None
@@ -50,7 +50,7 @@ class WorkerStats:
 
     @property
     def health(self) -> Health:
-        """Return the worst that is true of it."""
+        """Return the most serious `Health` value that applies to the worker."""
         if self.silent_for > self.lease:
             return Health.SILENT
         if self.state in {"draining", "stopping"}:
@@ -59,30 +59,31 @@ class WorkerStats:
 
     @property
     def takes_jobs(self) -> bool:
-        """Return whether it claims."""
+        """Return whether the worker is claiming new jobs."""
         return self.health in {Health.BEATING, Health.DEAF}
 
     def serves(self, queue: str) -> bool:
-        """Return whether it was started for this queue."""
+        """Return whether the worker is configured to serve `queue`."""
         capsules = _capsules(self.queues)
         return capsules is None or any(capsule.serves(queue) for capsule in capsules)
 
 
 def workers() -> list[WorkerStats]:
-    """Return every worker process that is known, by name; one that fell silent is known for an hour."""
+    """Return the worker processes, sorted by name. Unresponsive workers stay listed for an hour."""
     return [WorkerStats(**row._asdict()) for row in stats_sql.WORKERS.rows(most=MOST_WORKERS)]
 
 
 def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
-    """Return the workers that would claim from a queue now."""
+    """Return the workers in `among` that are currently claiming jobs from `queue`."""
     return [worker for worker in among if worker.takes_jobs and worker.serves(queue)]
 
 
 @lru_cache(maxsize=256)
 def _capsules(queues: str) -> tuple[Capsule, ...] | None:
-    if not queues:  # it follows streams only
+    if not queues:  # The worker only consumes streams.
         return ()
     try:
         return parse_queues(queues, threads=1)
-    except ValueError:  # written by another version: better no warning than a wrong one
+    # Another pgbus version wrote the value. Assume that the worker serves every queue, to avoid false warnings.
+    except ValueError:
         return None

@@ -1,8 +1,8 @@
-"""The statement behind `stats.py`."""
+"""The SQL for `stats.py`."""
 
 from django_pgbus.postgres import Statement
 
-# Ages by the database's clock, which also wrote the beats.
+# Heartbeat ages use the database's clock, which also set `beat_at`.
 WORKERS = Statement(
     sql="""
     SELECT worker.id, worker.supervisor, worker.name, worker.host, worker.pid, worker.version, worker.queues,

@@ -1,4 +1,4 @@
-"""Keeping a worker that a project's test starts away from the real databases."""
+"""Keep a worker that is started by a project's test from using the real databases."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _is_test_database(alias: str) -> bool:
     name, test = str(entry["NAME"]), entry["TEST"]
     if test["MIRROR"] and test["MIRROR"] != alias:
         return name == str(connections[test["MIRROR"]].settings_dict["NAME"]) and _is_test_database(test["MIRROR"])
-    # Parallel runs add a suffix; to the stem, where the name is that of a file.
+    # Compare prefixes, because parallel test runs add a suffix (for SQLite, before the file extension).
     return name.startswith(str(test["NAME"] or TEST_DATABASE_PREFIX).removesuffix(".sqlite3"))
 
 
@@ -77,7 +77,7 @@ def forbid(aliases: Collection[str]) -> None:
 
 
 def export_test_databases() -> None:
-    """Name the test databases in the environment, for a `runworker` subprocess; called after `migrate`."""
+    """Put the test database names in the environment, for a `runworker` subprocess. This runs after `migrate`."""
     if is_test_run():
         names = {alias: str(connections[alias].settings_dict["NAME"]) for alias in connections}
         os.environ[VARIABLE] = json.dumps({alias: name for alias, name in names.items() if _is_test_database(alias)})
@@ -85,9 +85,9 @@ def export_test_databases() -> None:
 
 def adopt_test_databases() -> bool:
     """
-    Switch to the databases of the test run that started this process, and return whether there is one.
+    If a test run started this process, switch to its test databases. Return whether the switch was made.
 
-    A process that the test has pointed at a database of its own choice is left alone.
+    Nothing changes if the test has configured a different database for this process.
     """
     exported: dict[str, str] = json.loads(os.environ.get(VARIABLE) or "{}")
     if is_test_run() or not any(_is_made_from(alias, name) for alias, name in exported.items()):

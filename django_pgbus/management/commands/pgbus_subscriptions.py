@@ -1,4 +1,4 @@
-"""List the subscriptions of handlers, remove some, or write those of this code."""
+"""The `pgbus_subscriptions` command, which lists, removes or stores the subscriptions of event handlers."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from django_pgbus.worker.database_override import use_database
 
 
 class Command(BaseCommand):
-    """Print one line per subscription, or per one that was removed."""
+    """List, remove or store event subscriptions."""
 
     help = (
         "Lists which handlers are subscribed to which topics: pattern, handler, queue, when a worker or `migrate` last "
@@ -34,7 +34,7 @@ class Command(BaseCommand):
         add("--database", help="Alias of the pgbus tables, if not that of the settings.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """List, remove or write; leaves with an error where there is nothing to remove."""
+        """Run the action that the options select. Raise CommandError if --unbind matches no subscription."""
         if options["pattern"] and not options["unbind"]:
             raise CommandError("--pattern needs --unbind.")
         try:

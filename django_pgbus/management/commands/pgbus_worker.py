@@ -1,4 +1,4 @@
-"""The same as `runworker`, under a name that no other app uses (Channels ships a `runworker` too)."""
+"""An alias of `runworker`, for projects in which another app, such as Channels, also has a command of that name."""
 
 from django_pgbus.management.commands.runworker import Command
 

@@ -18,7 +18,7 @@ from django_pgbus.worker.run import CannotStart, work
 
 
 class Command(BaseCommand):
-    """Map options to a plan, and work as planned."""
+    """Build a `WorkerPlan` from the command-line options and run the worker."""
 
     help = (
         "Runs tasks and handlers of events and streams until it is stopped. The first SIGTERM or Ctrl-C lets what runs "
@@ -29,13 +29,13 @@ class Command(BaseCommand):
     from_command_line = False
 
     def run_from_argv(self, argv: list[str]) -> None:
-        """Run as `manage.py runworker`, unless a worker process is running that script only to set up Django."""
+        """Run the command, except in a worker process that is rerunning `manage.py` only to set up Django."""
         leave_entry_point()
         self.from_command_line = argv[1:2] == sys.argv[1:2]
         super().run_from_argv(argv)
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Declare the options; what is left out comes from PGBUS."""
+        """Declare the options. Their defaults come from the PGBUS setting."""
         add = parser.add_argument
         add(
             "--queues",
@@ -92,7 +92,7 @@ class Command(BaseCommand):
         add("--worker-id", "--name", metavar="NAME", type=types.name, help="Name on the Workers page; the host's.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Work; leaves with the exit code unless it is 0."""
+        """Run the worker, and raise SystemExit if its exit code is not 0."""
         log_level = LEVELS[options["verbosity"]]
         log_to_stderr(log_level)
         try:

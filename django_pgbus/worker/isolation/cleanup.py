@@ -1,8 +1,8 @@
 """
-Clean up after every job, so that the next job in the thread starts as a new request would.
+Clean up after every job, so that the next job in the thread starts in the same state as a new request.
 
-A connection is closed if the job left a transaction open or changed its session. A pooled connection goes back after each
-job. CONN_MAX_AGE = 0 closes when the thread goes idle, not between two jobs.
+A connection is closed if the job left a transaction open or changed its session. A pooled connection is returned to the
+pool after each job. With CONN_MAX_AGE = 0, connections are closed when the thread goes idle, not after every job.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from django_pgbus.worker.isolation import helper_threads, interception
 
 
 class _Mine(threading.local):
-    """The connections of this thread, those not opened yet too: asking Django before each job would take longer than it."""
+    """A cache of this thread's connections, including unopened ones. Asking Django can take longer than a short job."""
 
     def __init__(self) -> None:
         self._found: dict[str, Any] | None = None
@@ -40,7 +40,7 @@ class _Mine(threading.local):
 
     def find(self) -> None:
         for alias in connections:
-            with contextlib.suppress(Exception):  # An engine that cannot be loaded opens no connection either.
+            with contextlib.suppress(Exception):  # A database backend that fails to load has no connection.
                 self.found[alias] = connections[alias]
 
 
@@ -48,7 +48,7 @@ _mine: Final = _Mine()
 
 
 def _note_connected(*, connection: Any, **kwargs: Any) -> None:
-    """Take note of one that somebody put in the place of another; one that stands in no place is its maker's own."""
+    """Update the cache if user code has replaced an entry of `connections`. Ignore connections that are not in it."""
     with contextlib.suppress(Exception):
         if connections[connection.alias] is connection:
             _mine.found[connection.alias] = connection
@@ -58,10 +58,14 @@ connection_created.connect(_note_connected, dispatch_uid="pgbus.hygiene")
 
 
 class JobContext:
-    """A context that holds only cache backends. Jobs run in copies of it: in an empty one, each would connect anew."""
+    """
+    A `contextvars` context that holds only Django's cache backends.
+
+    Each job runs in a copy of it. In an empty context, every job would open new connections to the caches.
+    """
 
     def __init__(self) -> None:
-        """Create it in the thread that runs the jobs, since asgiref hides its values from other threads."""
+        """Call this in the thread that runs the jobs, because asgiref hides a context's values from other threads."""
         self.context = Context()
         self._backends: list[Any] = []
         for alias in caches:
@@ -76,7 +80,7 @@ class JobContext:
 
 
 def adopt_thread() -> JobContext:
-    """Declare that this thread runs sync jobs, one after the other."""
+    """Prepare this thread to run sync jobs one after another, and return the context for those jobs."""
     interception.install()
     jobs = JobContext()
     here.runs_jobs, here.context = True, jobs.context
@@ -85,9 +89,11 @@ def adopt_thread() -> JobContext:
 
 def tidy(*, idle: bool, in_use: bool = False) -> None:
     """
-    Leave this thread and its connections as a fresh request would find them.
+    Reset this thread and its database connections to the state in which a new request would find them.
 
-    `in_use`: async jobs that share them are still running, perhaps over a cursor; only what is broken is closed then.
+    idle: the thread has no further job to run right now.
+    in_use: async jobs that share the connections are still running and may be reading from a cursor, so connections are
+    not closed merely because of their age.
     """
     _end_job(idle=idle)
     if idle:
@@ -130,7 +136,7 @@ def find_connections() -> list[Any]:
 def _end_job(*, idle: bool) -> None:
     if asyncio._get_running_loop() is not None and here.runs_jobs:
         _forget_running_loop()
-    # asyncio has no public way to read a thread's loop that does not raise or create one.
+    # Every public asyncio function that reads a thread's event loop either raises or creates a loop if there is none.
     policy = asyncio.events._event_loop_policy  # type: ignore[attr-defined]
     if policy is not None and (loop := getattr(getattr(policy, "_local", None), "_loop", None)) and loop.is_closed():
         asyncio.set_event_loop(None)
@@ -145,7 +151,7 @@ def _end_job(*, idle: bool) -> None:
 def _forget_running_loop() -> None:
     """Unset a loop that a job left running, as Playwright's sync API does. Django refuses queries in such a thread."""
     asyncio._set_running_loop(None)
-    # While the loop was set, Django gave the job other connections than the thread's own.
+    # While the loop was set, Django gave the job separate connections. Queue those to be closed.
     seen = list(_mine.found.values())
     for connection in set(seen) - set(find_connections()):
         helper_threads.retired.append(connection)
@@ -162,7 +168,7 @@ def _reset_tenant(connection: Any) -> None:
 
 
 def _reset_session(connection: Any) -> bool:
-    """Close the cursors that ended jobs left open. Return False if only a new session undoes their changes."""
+    """Close the cursors that finished jobs left open. Return False if a job changed the session, which must be replaced."""
     if (state := state_of(connection.connection)) is None:
         return True
     if state.cursors and not state.changed:
@@ -171,7 +177,7 @@ def _reset_session(connection: Any) -> bool:
 
 
 def _was_ended(connection: Any) -> bool:
-    """Return whether the server has spoken meanwhile: to a session that asks nothing it says only goodbye."""
+    """Return whether the server has closed the connection. An idle session's socket becomes readable when that happens."""
     if connection.connection is None or connection.vendor != "postgresql":
         return False
     socket = select.poll()

@@ -1,9 +1,9 @@
 """
-The database connections of helper threads: threads that a job starts, and threads of executors that it submits calls to.
+Manage the database connections of helper threads: threads that a job starts, and executor threads that it uses.
 
-An executor's thread serves many jobs in turn; asgiref's serves all async jobs of the process. When a call changes a
-session or leaves a transaction open, that connection is set aside for the job's later calls and closed when the job
-ends. The other jobs get a new connection.
+An executor thread serves many jobs in turn, and asgiref's thread serves all async jobs of the process. When a call
+changes a session or leaves a transaction open, that connection is reserved for the same job's later calls and closed
+when the job ends. Other jobs get a new connection.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ T = TypeVar("T")
 class Helper:
     """A helper thread that has opened connections."""
 
-    in_use: threading.Lock | None  # held during each call of an executor; None if the thread may use them at any time
+    # Held during each executor call. None for a plain thread, which may use its connections at any time.
+    in_use: threading.Lock | None
     scope: Scope
     connections: set[Any] = field(default_factory=set)
 
@@ -73,7 +74,7 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, tidies_it
     Run a call that a job has submitted to an executor, in the executor's thread.
 
     before_stop: the job had not been stopped when it submitted the call.
-    tidies_itself: `hygiene.tidy()` runs in this thread.
+    tidies_itself: this thread cleans up its own connections with `cleanup.tidy()`.
     """
     if before_stop and scope.stopped:
         raise CancelledError("The job that submitted this call was stopped.")
@@ -99,7 +100,7 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, tidies_it
 
 
 def run_for_no_job(call: Callable[[], T]) -> T:
-    """Run a call of a background thread or task in an executor's thread. No sweep closes a connection meanwhile."""
+    """Run an executor call that belongs to no job, and keep `sweep()` from closing this thread's connections meanwhile."""
     with _executing.in_use:
         return call()
 
@@ -154,7 +155,12 @@ def _set_aside(scope: Scope, thread: threading.Thread, displaced: dict[str, Any]
 
 
 def _stand_in(alias: str) -> Any:
-    """Return a new connection that bypasses Django's pool: the jobs that hold the pool's may need this thread to end."""
+    """
+    Return a new connection that bypasses Django's pool.
+
+    Waiting for the pool could deadlock, because the jobs that hold its connections may need this thread in order to
+    finish.
+    """
     connection: Any = connections.create_connection(alias)
     if connection.settings_dict["OPTIONS"].get("pool"):
         options = {name: value for name, value in connection.settings_dict["OPTIONS"].items() if name != "pool"}
@@ -164,7 +170,11 @@ def _stand_in(alias: str) -> Any:
 
 
 def drop_stand_ins() -> bool:
-    """Let this thread use Django's pool again. Return whether a connection was replaced."""
+    """
+    Close this thread's unpooled substitute connections, so that it uses Django's pool again.
+
+    Return whether it had any.
+    """
     if not _executing.tidies_itself:
         return False
     stand_ins = [each for each in connections.all(initialized_only=True) if hasattr(each, "pgbus_stand_in")]
@@ -186,7 +196,7 @@ def release(scope: Scope) -> None:
 
 
 def sweep(*, idle: bool) -> None:
-    """Close the connections of ended jobs and ended threads, and treat those of waiting threads as after a request."""
+    """Close the connections of finished jobs and threads, and the obsolete connections of idle executor threads."""
     for thread, helper in helpers.copy().items():
         if not thread.is_alive():
             with _lock:
@@ -200,10 +210,10 @@ def sweep(*, idle: bool) -> None:
     for _ in range(len(retired)):
         try:
             connection = retired.popleft()
-        except IndexError:  # Another thread sweeps too.
+        except IndexError:  # Another thread has emptied the deque.
             return
         if (state := state_of(connection.connection)) and state.has_open_cursors():
-            retired.append(connection)  # Another async job began to iterate before the session was changed.
+            retired.append(connection)  # Another async job is still reading from a cursor on this connection.
         else:
             cleanup.close(connection)
 

@@ -1,4 +1,8 @@
-"""Keep the set-up of a worker process out of the processes that its jobs start, so they behave as in `manage.py shell`."""
+"""
+Keep a worker process's set-up from leaking into the subprocesses of its jobs.
+
+Those subprocesses should behave as if they had been started from `manage.py shell`.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ def chosen_start_method() -> str | None:
 
 
 def forget_start_method() -> None:
-    """Undo `spawn`, which multiprocessing makes the default in a process that it has spawned."""
+    """Reset the multiprocessing start method, which is preset to `spawn` in a spawned process."""
     multiprocessing.set_start_method(None, force=True)
 
 
@@ -50,10 +54,10 @@ def adopt_start_method(chosen: str | None) -> None:
 
 def reset_signals_in_forks(numbers: Iterable[signal.Signals], dumps_stacks: signal.Signals) -> None:
     """
-    Give forked processes the handlers that these signals have now; call it before the worker installs its own.
+    Make forked processes restore the handlers that these signals have now. Call this before the worker sets handlers.
 
-    Otherwise `Pool.terminate()` would wait forever for processes that take SIGTERM as a request to drain. The signals
-    are blocked during the fork, because Python discards one that arrives before the handlers are reset.
+    Otherwise `Pool.terminate()` would wait forever for processes that treat SIGTERM as a request to drain. The signals
+    are blocked during the fork, because Python discards a signal that arrives before the handlers are reset.
     """
     handlers = {number: signal.getsignal(number) for number in numbers}
     forking = threading.local()

@@ -1,8 +1,8 @@
 """
-Record in a job's scope what the job starts, by wrapping the functions that start it.
+Track the subprocesses, threads and SQL statements that each job starts, and record them in the job's `Scope`.
 
-Python and psycopg have no hooks for this. The wrappers are installed only in processes that run jobs, and they pass
-calls from outside a job through unchanged.
+Python and psycopg have no hooks for this, so their functions are wrapped. The wrappers are installed only in processes
+that run jobs. Calls from outside a job pass through unchanged.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
 
 
 def _refuse_if_outlived(scope: Scope) -> None:
-    """Keep a call in an executor from working on beside the retry of its stopped job."""
+    """Raise CancelledError in an executor call whose job was stopped, so that the call cannot overlap the job's retry."""
     if scope.finished and here.before_stop:
         raise CancelledError("The job that submitted this call was stopped.")
 
@@ -108,13 +108,13 @@ def _create_process_pool(scope: Scope, original: Any, executor: Any, /, *args: A
 
 
 def _submit_to_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> Any:
-    submit = partial(original, executor, *args, **kwargs)  # It starts the pool's processes when they are first needed.
+    submit = partial(original, executor, *args, **kwargs)  # submit() starts the pool's processes on demand.
     return submit() if getattr(executor, "pgbus_scope", None) is scope else for_process(submit)
 
 
 def _create_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> None:
     original(thread, *args, **kwargs)
-    # `thread.daemon` does not tell: a thread inherits the flag from the worker's thread that creates it.
+    # Check the argument and not `thread.daemon`, which is inherited from the worker thread that creates the thread.
     thread.pgbus_of_job = not kwargs.get("daemon") and not _is_importing()
 
 
@@ -130,7 +130,8 @@ def _watch_daemon_flag() -> None:
 
 
 def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
-    if not getattr(thread, "pgbus_of_job", False):  # A daemon, or created outside a job: it may serve other jobs.
+    # A daemon thread, or one created outside a job, may serve other jobs.
+    if not getattr(thread, "pgbus_of_job", False):
         scope = of_process()
     run, was_replaced = thread.run, "run" in vars(thread)
 
@@ -151,10 +152,11 @@ def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwa
 
 
 def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args: Any, **kwargs: Any) -> Any:
-    if type(executor).__name__ == "InterpreterPoolExecutor":  # It pickles the call.
+    # That executor pickles the call, so the call cannot be wrapped.
+    if type(executor).__name__ == "InterpreterPoolExecutor":
         return original(executor, function, *args, **kwargs)
     call = partial(function, *args, **kwargs)
-    if scope.closed:  # A background thread or task. There is no job whose end could close the call's session.
+    if scope.closed:  # The caller is a background thread or task, so there is no job to clean up after.
         call = partial(helper_threads.run_for_no_job, call)
     else:
         # Replacing a connection that an initializer has prepared would lose its settings.
@@ -167,7 +169,8 @@ def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args:
             before_stop=not scope.stopped,
             tidies_itself=executor is SyncToAsync.single_thread_executor,
         )
-    return outside_job(partial(original, executor, call))  # A thread that this starts will serve other jobs too.
+    # Submit outside the job's scope: an executor thread that starts now will also serve other jobs.
+    return outside_job(partial(original, executor, call))
 
 
 # --- statements -----------------------------------------------------------------------------------------
@@ -183,13 +186,13 @@ def _connected(*, connection: Any, **kwargs: Any) -> None:
 
 
 def _with_tracked_sessions(call: Callable[[], Any]) -> Any:
-    for connection in connections.all(initialized_only=True):  # A call that belonged to no job may have opened them.
+    for connection in connections.all(initialized_only=True):  # Code outside any job may have opened these connections.
         _track(connection)
     return call()
 
 
 def _track(connection: Any) -> bool:
-    """Begin to record changes of a connection's session. Return whether they were not recorded before."""
+    """Start tracking changes to a connection's session. Return True if the session was not tracked before."""
     session = connection.connection
     if isinstance(session, psycopg.Connection) and state_of(session) is None:
         vars(session)["pgbus_state"] = SessionState(has_tenants=hasattr(connection, "set_schema_to_public"))
@@ -202,7 +205,8 @@ def _wait(scope: Scope, original: Any, session: Any, /, *args: Any, **kwargs: An
         scope.statements[session] = object()
         return original(session, *args, **kwargs)
     except BaseException as error:
-        # An interrupt ends only the wait. Closing the connection would not end the statement either.
+        # An exception such as a timeout interrupts only the client's wait. The server keeps running the statement, even
+        # after the connection is closed, so cancel it.
         if not isinstance(error, psycopg.Error) and cancelling.is_running(session):
             cancelling.cancel_abandoned(session)
         raise
@@ -237,7 +241,12 @@ def _text(query: Any, session: Any) -> str:
 
 
 def _is_the_jobs(scope: Scope) -> bool:
-    """Return False for what prepares a session for all jobs: a `connection_created` receiver, or a thread of a pool."""
+    """
+    Return whether the current statement belongs to the job.
+
+    Statements from a `connection_created` receiver or a background thread do not: they prepare the session for all
+    jobs.
+    """
     if scope.closed and not helper_threads.in_call():
         return False
     frame = inspect.currentframe()

@@ -1,4 +1,4 @@
-"""A worker process, seen from both sides: the supervisor's handle on it, and how it begins and ends."""
+"""The supervisor's handle on a worker process (`Child`), and the entry point that runs inside that process (`run`)."""
 
 from __future__ import annotations
 
@@ -34,27 +34,27 @@ from django_pgbus.worker.supervisor.start_failures import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
 TELL_STACKS: Final = signal.SIGUSR2
-PROBE: Final = signal.SIGURG  # ignored by default; see `stand_in.py`
+PROBE: Final = signal.SIGURG  # ignored by default; see `lease_renewal.py`
 ASK_FOR_STACKS: Final = b"?"
-LAST_BREATH: Final = 10.0  # seconds that atexit hooks and forgotten threads get
+LAST_BREATH: Final = 10.0  # time allowed for atexit hooks and leftover threads
 MOST_STACKS: Final = 1 << 16
 
-# Never fork: locks and connections of the supervisor's threads would come along.
+# Never fork: the child would inherit the locks and connections of the supervisor's threads.
 _spawn = multiprocessing.get_context("spawn")
 
 
 class Child:
-    """The supervisor's handle on one incarnation of a worker process."""
+    """The supervisor's handle on one worker process. A replacement process gets a new `Child`."""
 
     def __init__(self, main: str, plan: ProcessPlan, supervisor: uuid.UUID, name: str) -> None:
-        """Start it; raises OSError where the system has no process left."""
+        """Start the process. Raise OSError if the system cannot create it."""
         self.id = uuid.uuid4()
         self.name = name
         self.ledger = Ledger()
         self.asked = Level.RUN
         self.killed = False
         self.began = time.monotonic()
-        self.heard = self.began  # when the last state arrived
+        self.heard = self.began  # when the process last reported its state
         self.beaten = self.began  # when the last heartbeat that reached the database was reported
         self.stacks = bytearray()
         self.sentinel_spoke = False
@@ -68,7 +68,7 @@ class Child:
         self._board = Board.shared(_spawn, [capsule.threads for capsule in plan.capsules])
         self.vitals = Vitals(_spawn, sum(places_for(capsule.threads) for capsule in plan.capsules))
         start_method = inheritance.chosen_start_method()
-        # Not a daemon: the code of tasks may start processes of its own.
+        # Not a daemon process, because those may not have children and tasks may need to start processes.
         self.process = _spawn.Process(
             target=run,
             args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._board),
@@ -85,13 +85,13 @@ class Child:
             self._echoes.close()
             raise
         finally:
-            # Only the child holds these ends now: its death closes them.
+            # Close the supervisor's copies of the child's pipe ends, so that the pipes close when the child exits.
             writer.close()
             stacks_of_child.close()
             echoes_of_child.close()
 
     def watched(self, *, reports: bool) -> list[int]:
-        """Return the descriptors that become readable when it ends or, with `reports`, speaks."""
+        """Return the file descriptors that signal the process's exit, a stack dump or, if `reports` is true, a report."""
         watched = [] if self.sentinel_spoke else [self.process.sentinel]
         if not self._stacks.closed:
             watched.append(self._stacks.fileno())
@@ -100,9 +100,10 @@ class Child:
         return watched
 
     def hear(self, ready: Container[int]) -> bool:
-        """Enter what it has reported, if it is among the `ready`; return whether there was anything."""
+        """Read from the process's file descriptors that are in `ready`. Return whether its report pipe was one of them."""
         if self.process.sentinel in ready:
-            self.sentinel_spoke = True  # Closed for good, and it may be closed by a child that lives.
+            # The sentinel stays readable, even if a live child closed it, so stop watching it.
+            self.sentinel_spoke = True
         if not self._stacks.closed and self._stacks.fileno() in ready:
             self._hear_stacks()
         if self.reader.fileno() not in ready:
@@ -117,7 +118,7 @@ class Child:
         return True
 
     def ask(self, level: Level) -> None:
-        """Ask it to drain, to stop now, or end it; each once."""
+        """Send the process the signal for a shutdown stage, unless that stage or a later one was already requested."""
         if level <= self.asked:
             return
         self.asked = level
@@ -126,44 +127,49 @@ class Child:
         self._signal(number)
 
     def kill_for_timeout(self) -> None:
-        """Kill it because of the run that `ledger.timed_out` names."""
+        """Kill the process because a run exceeded its hard timeout. The caller records which run in `ledger`."""
         self._signal(signal.SIGKILL)
 
     def held(self) -> list[Holding]:
-        """Return the jobs that it holds now."""
+        """Return the jobs that the process currently holds."""
         self.ledger.ran = self._board.running()
         return self.ledger.held()
 
     def probe(self) -> None:
-        """Send the signal that it echoes if it is scheduled, and answers if it can run Python."""
+        """
+        Send the probe signal.
+
+        The process echoes it unless it is frozen, and also answers it if it can run Python code.
+        """
         self.has_echoed()
         self._signal(PROBE)
 
     def has_echoed(self) -> bool:
-        """Return whether it has received a signal since the last call."""
+        """Return whether the process has received a signal since the last call."""
         try:
             return bool(os.read(self._echoes.fileno(), 1 << 16))
         except BlockingIOError:
             return False
 
     def ask_for_stacks(self) -> None:
-        """Let it write down where each of its threads stands; it answers if a thread of its own can run."""
+        """Ask the process for the stack traces of its threads. It can respond only if the GIL is available."""
         self.stacks.clear()
         with contextlib.suppress(OSError):
             os.write(self._stacks.fileno(), ASK_FOR_STACKS)
 
     def demand_stacks(self) -> None:
         """
-        Let it write down where its threads stand though none can run: a C call keeps the GIL.
+        Make the process dump its stack traces from a signal handler, which works even while a C call holds the GIL.
 
-        Not of one that is suspended: it would do so when it goes on, while its threads run, and may end by that.
+        A suspended process is skipped. It would dump the stacks on resuming, while its threads are running, and could
+        crash.
         """
         if not self.is_suspended:
             self._signal(TELL_STACKS)
 
     @property
     def is_suspended(self) -> bool:
-        """Return whether it was stopped by a signal or a debugger; False where the system does not tell (no /proc)."""
+        """Return whether a signal or a debugger has suspended the process. Always False without /proc."""
         try:
             stat = Path(f"/proc/{self.pid}/stat").read_text()
         except OSError:
@@ -171,11 +177,11 @@ class Child:
         return stat.rpartition(")")[2].split()[0] in {"T", "t"}
 
     def ended(self) -> int | None:
-        """Return its exit code, or None while it lives."""
+        """Return the process's exit code, or None if it is still running."""
         return self.process.exitcode
 
     def bury(self) -> None:
-        """Enter what it had still sent, and free what belongs to it."""
+        """Read the last reports of the exited process, then close its pipes and its process handle."""
         for message in self.reader.read_to_the_end():
             self.ledger.enter(message)
         self.ledger.ran = self._board.running()
@@ -186,11 +192,15 @@ class Child:
         self.process.close()
 
     def end_programs(self, *, orderly: bool) -> None:
-        """End what its jobs started. After an `orderly` exit, programs that left its process group may go on."""
+        """
+        Kill the subprocesses that the process's jobs started.
+
+        An `orderly` exit spares those outside its process group.
+        """
         process_group.end_programs(self.pid, None if orderly else process_group.marker_of(self.id))
 
     def _signal(self, number: int) -> None:
-        # The id is its own until we have collected its exit code, so this hits nobody else.
+        # The pid cannot be reused until its exit code has been collected, so the signal cannot reach another process.
         if self.process.exitcode is None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, number)
@@ -200,7 +210,7 @@ class Child:
             chunk = os.read(self._stacks.fileno(), MOST_STACKS)
         except BlockingIOError:
             return
-        except ConnectionResetError:  # It has ended without having read that it was asked.
+        except ConnectionResetError:  # The process exited without reading the request for its stacks.
             chunk = b""
         if not chunk:
             self._stacks.close()
@@ -222,8 +232,8 @@ def run(
     vitals: Vitals,
     echoes: Connection,
 ) -> None:
-    """Begin, do the work, end: what runs in the child."""
-    # In a process group of its own, Ctrl-C reaches only the supervisor, and what jobs started is left to drain.
+    """The entry point of a worker process: set up the process and Django, call the `main` function, and exit."""
+    # Start a new process group. Ctrl-C then reaches only the supervisor, and the subprocesses of jobs can finish.
     process_group.mark(process_group.marker_of(worker))
     process_group.start_guard(process_group.marker_of(worker))
     inheritance.detach_from_terminal()
@@ -253,7 +263,7 @@ def run(
 
 
 def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
-    """Let the supervisor tell a busy process from a frozen one."""
+    """Install the probe signal's handlers, by which the supervisor distinguishes a busy process from a frozen one."""
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
     signal.signal(PROBE, lambda number, frame: vitals.answer())
@@ -261,14 +271,14 @@ def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
 
 
 def _tell_stacks(stacks: Connection) -> None:
-    """Answer each time the supervisor asks; holding the GIL, so that no thread moves on while its frames are read."""
+    """Dump all stack traces on each request from the supervisor. Holding the GIL keeps the frames stable meanwhile."""
     with contextlib.suppress(OSError):
         while os.read(stacks.fileno(), 1):
             faulthandler.dump_traceback(file=stacks.fileno(), all_threads=True)
 
 
 def leave(code: int) -> None:
-    """End this process with `code`: in order, or after a while without."""
+    """Exit with `code`. If the normal shutdown takes longer than `LAST_BREATH`, force the exit."""
     timer = threading.Timer(LAST_BREATH, exit_now, [code])
     timer.daemon = True
     timer.start()

@@ -1,8 +1,8 @@
 """
-Why a child has ended, from its exit code and what was asked of it.
+Work out why a worker process exited.
 
-An exit code alone proves nothing: a job may call os._exit with any number. So the codes of our own count only with
-what belongs to them: nothing held any more, a report, or a demand.
+The exit code alone is not enough, because a job can call os._exit() with any number. A pgbus exit code is trusted only
+if other evidence agrees: the process holds no jobs, it reported the reason, or the supervisor asked it to stop.
 """
 
 from __future__ import annotations
@@ -13,32 +13,36 @@ from typing import Final
 
 from django_pgbus.worker.shutdown import Level
 
-DONE: Final = 0  # drained, or a burst found its queues empty
-SOME_FAILED: Final = 1  # a burst found its queues empty, and runs had failed
-HELD_AT_STOP: Final = 64  # sync runs were left after the grace
+DONE: Final = 0  # drained, or a --burst worker found its queues empty
+SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but some jobs had failed
+HELD_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
 HARD_TIMEOUT: Final = 65
 RECYCLE: Final = 66
 
 
 class Ending(StrEnum):
-    """What an end means for the jobs held and for the replacement."""
+    """Why a worker process exited. This decides what happens to its jobs and when the process is replaced."""
 
-    DONE = "done"  # nothing is held
-    RECYCLED = "recycled"  # nothing is held
-    STOPPED = "stopped"  # asked for: what it held goes back without counting an attempt
-    TIMED_OUT = "timed out"  # one run failed, the other jobs go back without counting an attempt
-    DIED = "died"  # unasked: started jobs keep their attempt, all are suspects
+    DONE = "done"  # finished normally and holds no jobs
+    RECYCLED = "recycled"  # reached a job, memory or age limit and holds no jobs
+    STOPPED = "stopped"  # stopped on request; its jobs are requeued without counting an attempt
+    TIMED_OUT = "timed out"  # one run fails; the other jobs are requeued without counting an attempt
+    DIED = "died"  # crashed; started jobs count an attempt, and its jobs become suspects
 
 
 def ending(code: int, *, asked: Level, killed: bool, leaving: int | None, holds: bool, timed_out: bool) -> Ending:
     """
-    Return why a child has ended.
+    Return why a worker process exited.
 
-    `code` is negative for a signal, as multiprocessing says it; `killed` is whether we sent SIGKILL; `leaving` is the
-    code it announced; `timed_out` whether it or the supervisor found a run past its hard limit.
+    code: the exit code, or the negative number of the signal that killed the process.
+    asked: the shutdown stage that the supervisor requested.
+    killed: the supervisor sent SIGKILL to shut the process down.
+    leaving: the exit code that the process reported before exiting.
+    holds: the process still held jobs.
+    timed_out: the process or the supervisor found a run that exceeded its hard timeout.
     """
     ours = {
-        -signal.SIGTERM: asked >= Level.DRAIN,  # It came before the child could take it over.
+        -signal.SIGTERM: asked >= Level.DRAIN,  # It arrived before the child had installed its handler.
         -signal.SIGQUIT: asked >= Level.NOW,
         -signal.SIGKILL: killed and not timed_out,
         HELD_AT_STOP: asked >= Level.DRAIN or leaving == HELD_AT_STOP,

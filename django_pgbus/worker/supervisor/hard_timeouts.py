@@ -1,9 +1,9 @@
 """
-Enforce hard limits from the supervisor, for a worker process that cannot do so because a C call holds the GIL.
+Enforce hard timeouts from the supervisor when a worker process cannot, because a C call holds the GIL.
 
-A run may be overdue only because another one holds the GIL. Killing the process would then restart a healthy job, so
-the supervisor waits. A thread that waits for the GIL is recognised in /proc: it wakes up every 5 ms and uses almost no
-CPU time. Without /proc, every overdue run counts as stuck.
+A run may be overdue only because another run holds the GIL. Killing the process would then restart a healthy job, so
+the supervisor waits. A thread that is waiting for the GIL can be recognised in /proc: it wakes up every 5 ms and uses
+almost no CPU time. Without /proc, every overdue run counts as stuck.
 """
 
 from __future__ import annotations
@@ -18,21 +18,23 @@ from django_pgbus.worker.ipc.vitals import Limit
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import TimedOut
 
-LOOK_EVERY: Final = 1.0  # seconds; a run must be overdue in two looks, so that its own process can act first
+# A run must be overdue in two consecutive checks, which gives its own process time to act first.
+LOOK_EVERY: Final = 1.0
 STACKS_TAKE: Final = 0.2
-LONGEST_REPRIEVE: Final = 600.0  # seconds; the GIL may be held by a thread that the overdue run has started
-WAKEUPS_OF_A_WAITER: Final = 10  # between two looks, at least
-CPU_PER_WAKEUP: Final = 0.001  # seconds, at most
+# Limit on the extra time for a run that waits for the GIL. The run itself may have started the thread that holds it.
+LONGEST_REPRIEVE: Final = 600.0
+WAKEUPS_OF_A_WAITER: Final = 10  # between two checks, for a thread to count as waiting for the GIL
+CPU_PER_WAKEUP: Final = 0.001  # for a thread to count as waiting for the GIL
 
 
 class Usage(NamedTuple):
-    """What a thread has done so far."""
+    """A thread's CPU time in seconds and its number of wake-ups."""
 
     cpu: float = 0.0
     wakeups: int = 0
 
     def since(self, earlier: Usage) -> Usage:
-        """Return what it has done since an earlier look."""
+        """Return the usage since the `earlier` sample."""
         return Usage(self.cpu - earlier.cpu, self.wakeups - earlier.wakeups)
 
     @property
@@ -42,7 +44,7 @@ class Usage(NamedTuple):
 
 
 class Overruns:
-    """Watches the hard limits of one worker process."""
+    """Watches one worker process for runs that exceed their hard timeout."""
 
     def __init__(self, child: Child) -> None:
         self._child = child
@@ -51,7 +53,7 @@ class Overruns:
         self._stuck: Limit | None = None
 
     def look(self, now: float) -> float:
-        """Kill the process if one of its runs is stuck; return when to look again."""
+        """Kill the process if one of its runs is stuck. Return the time of the next check."""
         if now < self._next:
             return self._next
         self._next = now + LOOK_EVERY
@@ -97,7 +99,7 @@ class Overruns:
 
 
 def usage_of(pid: int, thread: int) -> Usage:
-    """Return the CPU time and voluntary context switches of a thread; zeros where the system does not tell."""
+    """Return the CPU time and voluntary context switches of a thread, or zeros if /proc does not provide them."""
     folder = Path(f"/proc/{pid}/task/{thread}")
     try:
         fields = (folder / "stat").read_bytes().rpartition(b")")[2].split()

@@ -1,12 +1,13 @@
 """
-Liveness and readiness of a worker over HTTP, for whoever restarts or routes by them.
+The worker's HTTP endpoints for liveness and readiness probes.
 
-    GET /live     200 while the supervisor does its work; 503: restart it
-    GET /ready    200 while every process works; 503 with reasons: starting, stalled, database away, a loop stuck, stopping
+- GET /live returns 200 while the supervisor's main loop is running. 503 means that the worker should be restarted.
+- GET /ready returns 200 while all worker processes are working. Otherwise it returns 503 with the reasons, such as a
+  process that is starting, stalled, stopping or cut off from the database.
 
-Off until `PGBUS["HEALTH_PORT"]` or `--health-port` is set. It then listens on every address, since probes come from
-outside of the container; an answer names processes, states and counts, never a task, an argument or a key. Write
-`--health-port 127.0.0.1:8001` to keep it on this machine.
+The endpoints are off unless `PGBUS["HEALTH_PORT"]` or `--health-port` is set. By default they listen on all interfaces,
+because probes come from outside the container. Use `--health-port 127.0.0.1:8001` to keep them local. Responses contain
+process names, states and counts, but no task names, arguments or keys.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from typing import Any, Final, Protocol
 from django_pgbus.worker.shutdown import Level
 
 EVERYWHERE: Final = ""
-TURN_TAKES: Final = 30.0  # seconds without a turn after which the supervisor hangs
+TURN_TAKES: Final = 30.0  # The supervisor counts as hung if its main loop has not run for this long.
 CLIENT_TAKES: Final = 5.0
 
 
@@ -42,7 +43,7 @@ class _Slot(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Status:
-    """Reasons against being live and ready (none: it is), and the processes."""
+    """The reasons why the worker is not live or not ready (empty if it is), and the details of each process."""
 
     not_live: list[str]
     not_ready: list[str]
@@ -50,7 +51,11 @@ class Status:
 
     @classmethod
     def of(cls, slots: Iterable[_Slot], *, level: Level, turned: float, lost: int) -> Status:
-        """Return the status of a supervisor that made its last turn at `turned` (monotonic)."""
+        """
+        Build the status. `turned` is the monotonic time of the main loop's last iteration.
+
+        `lost` is the number of jobs of exited processes that have not been requeued yet.
+        """
         now = time.monotonic()
         not_live = [f"no turn for {now - turned:.0f} s"] if now - turned > TURN_TAKES else []
         processes = [_process(slot, now) for slot in slots]
@@ -90,20 +95,20 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
 
 
 class HealthServer:
-    """Answers probes in threads of its own."""
+    """An HTTP server that answers health probes in background threads."""
 
     def __init__(self, address: tuple[str, int], look: Callable[[], Status]) -> None:
-        """Bind; raises OSError where the port is taken."""
+        """Bind to `address`. Raise OSError if the port is in use."""
         self._server = _Server(address, _handler(look))
         self.port: int = self._server.server_address[1]
         self._thread = threading.Thread(target=self._server.serve_forever, name="pgbus-health", daemon=True)
 
     def start(self) -> None:
-        """Begin to answer."""
+        """Start serving requests."""
         self._thread.start()
 
     def close(self) -> None:
-        """End, and free the port."""
+        """Stop the server and release the port."""
         if self._thread.is_alive():
             self._server.shutdown()
         self._server.server_close()
@@ -122,14 +127,14 @@ class _Server(ThreadingHTTPServer):
         super().__init__((host, port), handler)
 
     def server_bind(self) -> None:
-        """Bind without asking a name server for the name of this host."""
+        """Bind without the DNS lookup of the host name that HTTPServer would make."""
         if self.address_family == socket.AF_INET6 and socket.has_dualstack_ipv6():
-            self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)  # "::" takes IPv4 too.
+            self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)  # "::" also accepts IPv4.
         TCPServer.server_bind(self)
         self.server_name, self.server_port = self.server_address[:2]  # type: ignore[assignment]
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Pass over a client that went away."""
+        """Ignore request errors, such as a client that has disconnected."""
 
 
 def _handler(look: Callable[[], Status]) -> type[BaseHTTPRequestHandler]:
@@ -161,6 +166,6 @@ def _handler(look: Callable[[], Status]) -> type[BaseHTTPRequestHandler]:
                 self.wfile.write(content)
 
         def log_message(self, format: str, *args: Any) -> None:
-            """Say nothing: a probe comes every few seconds."""
+            """Do not log requests, because probes arrive every few seconds."""
 
     return Handler

@@ -29,13 +29,13 @@ from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import Holding
 
-LATE: Final = 1.25  # heartbeat intervals
-SHORTEST_PROBE: Final = 0.1  # seconds
+LATE: Final = 1.25  # A heartbeat counts as late after this many heartbeat intervals.
+SHORTEST_PROBE: Final = 0.1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Renewal:
-    """What a busy worker process holds, and when it was found to be busy."""
+    """A request to renew the leases of a busy worker process. `asked_at` is when the process was found to be busy."""
 
     worker: uuid.UUID
     jobs: list[Holding]
@@ -56,7 +56,7 @@ class Prober:
         self._next = 0.0
 
     def look(self, now: float) -> float:
-        """Send a probe or judge the last one; return when to look again."""
+        """Send a probe if the heartbeat is late, or evaluate the previous probe. Return the time of the next check."""
         child = self._child
         if now < (late_at := child.beaten + LATE * self._beat):
             self._probed_at = None
@@ -81,7 +81,7 @@ class Prober:
 
 
 class StandIn(ConnectedLoop):
-    """Makes the renewals in a thread of its own. It has a connection only while a worker process is busy."""
+    """A supervisor thread that renews leases for busy worker processes. It is connected only while it is needed."""
 
     part: ClassVar[str] = "supervisor"
 
@@ -93,7 +93,7 @@ class StandIn(ConnectedLoop):
         self._thread: threading.Thread | None = None
 
     def submit(self, renewal: Renewal) -> None:
-        """Make the renewal as soon as possible. One that fails is not retried, because the next probe asks again."""
+        """Queue a renewal. A failed renewal is not retried, because the next probe requests a new one."""
         self._waiting[renewal.worker] = renewal
         self._needed_until = renewal.asked_at + self._plan.beat
         if self._thread is None:
@@ -102,22 +102,22 @@ class StandIn(ConnectedLoop):
         self.wake()
 
     def step(self) -> float:
-        """Renew, or disconnect if no renewal has been asked for in a heartbeat interval."""
+        """Run the pending renewals, or disconnect if none was requested during the last heartbeat interval."""
         if time.monotonic() < self._needed_until:
             return super().step()
         self.disconnect()
         return 3600.0
 
     def connected(self) -> None:
-        """Use the session settings of the heartbeat."""
+        """Apply the same session settings as the heartbeat thread."""
         PIN_PLANS.hold()
         IMPATIENT.hold(milliseconds=str(int(self._plan.beat * 500)))
 
     def work(self) -> float:
-        """Make the waiting renewals."""
+        """Run the pending renewals."""
         for worker in list(self._waiting):
             renewal, sent = self._waiting.pop(worker), time.monotonic()
-            if sent < renewal.asked_at + self._plan.beat:  # An older probe does not prove that it is still busy.
+            if sent < renewal.asked_at + self._plan.beat:  # After that, the process may no longer be busy.
                 renew(renewal, self._plan.lease)
                 renewal.vitals.renewed(sent, time.monotonic(), self._plan.lease)
         return self._plan.beat
@@ -125,10 +125,10 @@ class StandIn(ConnectedLoop):
 
 def renew(renewal: Renewal, lease: float) -> None:
     """
-    Renew jobs with their slots and event claims, and stream leases.
+    Renew the leases of a process's jobs, including their slots and event claims, and its stream leases.
 
     The worker process learns of lost leases and discard requests from its own next heartbeat.
-    Locks: messages, semaphore_slots, processed_events, stream_leases, stream_exceptions (all skipping).
+    Locks: messages, semaphore_slots, processed_events, stream_leases, stream_exceptions (all with SKIP LOCKED).
     """
     held = heartbeat.Held()
     held.add(_as_delivery(job) for job in renewal.jobs)

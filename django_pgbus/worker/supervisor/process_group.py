@@ -35,7 +35,7 @@ def marker_of(worker: uuid.UUID) -> int:
 
 
 def mark(marker: int) -> None:
-    """Give this process, and all that it starts, a new process group and the marker."""
+    """Move this process into a new process group and set its marker. Its subprocesses inherit both."""
     with contextlib.suppress(OSError):
         os.setpgid(0, 0)
     if sys.platform == "linux":
@@ -45,9 +45,10 @@ def mark(marker: int) -> None:
 
 def start_guard(marker: int) -> None:
     """
-    Start a shell that waits for this process to end and then ends its programs, in case the supervisor is gone too.
+    Start the guard: a shell that waits for this process to exit and then kills the subprocesses of its jobs.
 
-    The shell is not a child of this process, so `os.wait()` in a task does not see it. Without a shell there is no guard.
+    The guard covers the case that the supervisor has died too. It is not a child of this process, so `os.wait()` in a
+    task does not see it. If there is no /bin/sh, no guard is started.
     """
     reader, writer = os.pipe()
     script = [sys.executable, "-I", "-S", __file__, str(os.getpid()), str(marker)]
@@ -65,7 +66,7 @@ def start_guard(marker: int) -> None:
 
 
 def announce_orderly_exit() -> None:
-    """Tell the guard that no job is unfinished. It still waits for the exit, because no newline is sent."""
+    """Notify the guard shell that all jobs have finished. No newline is sent, so the guard still waits for the exit."""
     for writer in _guard_pipe:
         with contextlib.suppress(OSError):
             os.write(writer, ORDERLY.encode())
@@ -74,7 +75,7 @@ def announce_orderly_exit() -> None:
 def end_programs(group: int, marker: int | None) -> None:
     """Kill the processes that are in the process group or carry the marker, and wait until they have exited."""
     deadline = time.monotonic() + EXIT_WAIT
-    while _kill_all(group, marker) and time.monotonic() < deadline:  # Look again: one may have forked meanwhile.
+    while _kill_all(group, marker) and time.monotonic() < deadline:  # Repeat, since a process may have forked.
         time.sleep(0.002)
     with contextlib.suppress(OSError):
         os.killpg(group, signal.SIGKILL)
@@ -85,10 +86,10 @@ def _kill_all(group: int, marker: int | None) -> bool:
     running = False
     for folder in Path("/proc").glob("[0-9]*"):
         pid = int(folder.name)
-        with contextlib.suppress(OSError, ValueError):  # It has just exited, or belongs to another user.
+        with contextlib.suppress(OSError, ValueError):  # The process has just exited, or belongs to another user.
             state, _, its_group, *_ = (folder / "stat").read_bytes().rpartition(b")")[2].split()
             if pid != os.getpid() and (int(its_group) == group or _carries(folder, marker)):
-                os.kill(pid, signal.SIGKILL)  # Also a zombie: its other threads may still run.
+                os.kill(pid, signal.SIGKILL)  # Signal zombies too: their other threads may still be running.
                 running |= state not in {b"Z", b"X"}
     return running
 

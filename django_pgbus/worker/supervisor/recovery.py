@@ -1,9 +1,9 @@
 """
-What the supervisor does in the database for a child that has ended, in a thread of its own.
+Repairs: the database updates that requeue the jobs and release the leases of a worker process that has exited.
 
-The supervisor itself must go on reading its other children and obeying signals while a database that is away lets
-a connection hang. A repair that fails is kept and tried again. Each names the token of its delivery, so one that
-comes late, or twice, changes nothing.
+Repairs run in a background thread, so that the supervisor keeps reading reports and handling signals while a database
+connection hangs. A failed repair is retried. Each update checks the job's delivery number, so a late or repeated repair
+changes nothing.
 """
 
 from __future__ import annotations
@@ -31,38 +31,39 @@ from django_pgbus.worker.loops.counting import count_at_once
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import Ending
 
-TRIES: Final = 5  # of a repair that fails although the database is there
+# Tries per repair. Connection losses and transaction conflicts are retried beyond this limit.
+TRIES: Final = 5
 LONGEST_BACKOFF: Final = 2.0
 
 
 class Repairer(Protocol):
-    """What can be done for the jobs of a child that has ended; `DatabaseRepairs` does it."""
+    """The steps of a repair after a worker process has exited. `DatabaseRepairs` implements them."""
 
     def reap(self, held: Sequence[Holding]) -> None:
-        """Release what a dead process held: started jobs keep their attempt, all are suspects."""
+        """Release the jobs of a crashed process as suspects. Jobs that had started count an attempt."""
 
     def hand_back(self, held: Sequence[Holding]) -> None:
-        """Put jobs back into the line, no attempt counted."""
+        """Requeue jobs without counting an attempt."""
 
     def fail_timed_out(self, held: Holding, timed_out: TimedOut, worker: uuid.UUID) -> None:
-        """Settle the job whose hard timeout ended the process."""
+        """Record a failed attempt for the job whose hard timeout ended the process."""
 
     def hand_back_unreported(self, worker: uuid.UUID) -> None:
-        """Put back what the process had claimed in its last moment, and told nobody of: nothing of it has run."""
+        """Requeue the jobs that the process had claimed but not yet reported to the supervisor. None of them has started."""
 
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
-        """Let others go on with the ranges of streams that the process held."""
+        """Expire the process's leases on stream ranges, so that other workers can take them over."""
 
     def look_in_its_place(self, worker: uuid.UUID) -> None:
-        """Let in who waits for what the process freed before it could look again."""
+        """Unregister the process, and promote the jobs that wait for slots or keys that it released just before exiting."""
 
     def rest(self) -> None:
-        """Give up the connection until there is more to do."""
+        """Close the database connection until the next repair."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Repair:
-    """The jobs one child held when it ended."""
+    """The cleanup that is due for one exited worker process, with the jobs that it still held."""
 
     ending: Ending
     worker: uuid.UUID
@@ -70,10 +71,10 @@ class Repair:
     timed_out: TimedOut | None = None
     since: float = field(default_factory=time.monotonic)
     tries: int = 0
-    tried: bool = False  # the first try is over, whatever came of it: the child may be replaced
+    tried: bool = False  # True after the first try, even a failed one. The process may then be replaced.
 
     def make(self, repairer: Repairer) -> None:
-        """Do it, step by step; what is done is not done again by the next try."""
+        """Run the steps of the repair. This is safe to call again after a failure."""
         if self.ending is Ending.DIED:
             if self.held:
                 repairer.reap(self.held)
@@ -91,12 +92,12 @@ class Repair:
 
 
 class Repairs(Loop):
-    """Makes repairs in the order they came, for as long as it takes."""
+    """A background thread that runs repairs in order, and retries them while the database is unreachable."""
 
     part: ClassVar[str] = "supervisor"
 
     def __init__(self, repairer: Repairer, told: Callable[[], None]) -> None:
-        """`told` is called whenever a try has been made."""
+        """`on_attempt` is called after each try of a repair, whether or not it succeeded."""
         super().__init__()
         self._repairer = repairer
         self._told = told
@@ -104,26 +105,26 @@ class Repairs(Loop):
         self._thread = threading.Thread(target=self.run, name="pgbus-repairs", daemon=True)
 
     def start(self) -> None:
-        """Begin to work."""
+        """Start the thread."""
         self._thread.start()
 
     def submit(self, repair: Repair) -> None:
-        """Make `repair` as soon as possible."""
+        """Queue `repair` and wake the thread."""
         self._waiting.append(repair)
         self.wake()
 
     @property
     def outstanding(self) -> int:
-        """Return how many jobs wait for their repair."""
+        """Return the number of jobs in pending repairs."""
         return sum(len(repair.held) for repair in list(self._waiting))
 
     @property
     def idle(self) -> bool:
-        """Return whether all repairs are made."""
+        """Return whether no repair is pending."""
         return not self._waiting
 
     def step(self) -> float:
-        """Make what waits; return the longest wait, since `submit` wakes."""
+        """Run the pending repairs. Return a long sleep time, because `submit` wakes the thread when there is more to do."""
         while self._waiting and not self.stopping:
             repair = self._waiting[0]
             repair.tries += 1
@@ -133,7 +134,7 @@ class Repairs(Loop):
                 repair.tried = True
                 if repair.tries < TRIES or is_connection_loss(error) or is_conflict(error):
                     raise
-                # Nothing is lost: the leases lapse, and any worker releases what then is still held.
+                # Giving up loses no job: the leases will expire, and another worker will then requeue the jobs.
                 signals.repair_failed.send_robust(
                     type(self), worker=repair.worker, count=len(repair.held), exception=error
                 )
@@ -144,26 +145,26 @@ class Repairs(Loop):
         return 3600.0
 
     def on_error(self, error: BaseException) -> float:
-        """Return the wait before the next try; whoever waits for the first one is told."""
+        """Wake the supervisor, which may be waiting for the first try, and return the seconds until the next try."""
         super().on_error(error)
         self._repairer.rest()
         self._told()
         return backoff(self._failures, first=0.2, longest=LONGEST_BACKOFF)
 
     def finish(self, seconds: float) -> None:
-        """Stop, and wait at most `seconds` for a step in progress."""
+        """Stop the thread, and wait up to `seconds` for a repair in progress."""
         self.stop()
         self._thread.join(seconds)
 
 
 class DatabaseRepairs:
-    """Repairs by `tasks/lifecycle.py`, on a connection that is open only while there is something to do."""
+    """Implements `Repairer` with `tasks/lifecycle.py`. Its connection is open only during repairs."""
 
     def __init__(self) -> None:
         self._connection: BaseDatabaseWrapper | None = None
 
     def reap(self, held: Sequence[Holding]) -> None:
-        """Release what a dead process held."""
+        """Release the jobs of a crashed process."""
         self._connect()
         lifecycle.reap(
             [
@@ -180,14 +181,14 @@ class DatabaseRepairs:
         )
 
     def hand_back(self, held: Sequence[Holding]) -> None:
-        """Put jobs back into the line."""
+        """Requeue jobs without counting an attempt."""
         self._connect()
         lifecycle.hand_back(
             (job.id, job.delivery) if job.claimed_at is None else (job.id, job.delivery, job.claimed_at) for job in held
         )
 
     def fail_timed_out(self, held: Holding, timed_out: TimedOut, worker: uuid.UUID) -> None:
-        """Settle the job whose hard timeout ended the process."""
+        """Record a failed attempt for the job whose hard timeout ended the process."""
         self._connect()
         settled = lifecycle.fail_timed_out(
             held.id,
@@ -201,24 +202,25 @@ class DatabaseRepairs:
             count_at_once(settled)
 
     def hand_back_unreported(self, worker: uuid.UUID) -> None:
-        """Put back what the process had claimed and told nobody of."""
+        """Requeue the jobs that the process had claimed but not yet reported to the supervisor."""
         self._connect()
         lifecycle.hand_back(queue.held_by(worker))
 
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
-        """Let others go on with the ranges of streams that the process held."""
+        """Expire the process's leases on stream ranges, so that other workers can take them over."""
         self._connect()
         leases.lapse(worker, stopped=stopped)
 
     def look_in_its_place(self, worker: uuid.UUID) -> None:
         """
-        Let in who waits for what the process freed before it could look again, and end its term as the dispatcher.
+        Delete the process's worker row and leader role, then promote the jobs that wait for slots or keys that it released.
 
-        Where processes die faster than a dispatcher is elected, nobody else would.
+        Promotion cannot be left to the dispatcher, because processes may be crashing faster than a dispatcher is
+        elected.
         """
         self._connect()
         sql.RESIGN.count(worker=worker)
-        sql.LEAVE.count(worker=worker)  # What it held is in the line again: nobody has to wait for its silence.
+        sql.LEAVE.count(worker=worker)  # Its jobs are already requeued, so the row is no longer needed.
         sweeps.GoOn().sweep()
 
     def rest(self) -> None:
@@ -227,6 +229,6 @@ class DatabaseRepairs:
             close(self._connection)
 
     def _connect(self) -> None:
-        # One of its own: never from a pool, and an attempt to connect ends after seconds.
+        # Use a dedicated connection, which bypasses Django's pool and has a short connect timeout.
         if self._connection is None:
             self._connection = own_connection("supervisor")

@@ -1,4 +1,4 @@
-"""Giving up on worker processes that cannot start, so that whoever runs the worker sees it fail."""
+"""Make `runworker` exit with an error when its worker processes cannot start, instead of restarting them forever."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.supervisor.child_state import Ledger
 
 MOST_FAILED_STARTS: Final = 5
-LONGEST_CAUSE: Final = 1000  # characters
+LONGEST_CAUSE: Final = 1000
 
 
 class StartError(NamedTuple):
@@ -25,7 +25,7 @@ class StartError(NamedTuple):
 
 @contextlib.contextmanager
 def reporting_errors(reports: Reports) -> Iterator[None]:
-    """Tell the supervisor about an exception that ends this process."""
+    """Report to the supervisor any exception that ends this process."""
     try:
         yield
     except (Exception, SystemExit) as error:
@@ -36,11 +36,13 @@ def reporting_errors(reports: Reports) -> Iterator[None]:
 
 class Starts:
     """
-    Decides when failed starts end the worker.
+    Counts failed starts of worker processes and decides when `runworker` gives up.
 
-    An exception ends it at once if no process has ever started, and otherwise after `MOST_FAILED_STARTS` in a row. So many
-    crashes without an exception end it only if no process has ever started: later on, somebody may be killing them.
-    Code that queries the database on import is retried for as long as the database is away.
+    - After an exception, it gives up at once if no process has ever started, and otherwise after `MOST_FAILED_STARTS`
+      consecutive failures.
+    - After that many crashes without an exception, it gives up only if no process has ever started. Later crashes may
+      be kills from outside.
+    - If code queries an unreachable database on import, the start is retried for as long as the outage lasts.
     """
 
     def __init__(self, give_up: Callable[[], Any]) -> None:
@@ -50,7 +52,7 @@ class Starts:
         self._one_started = False
 
     def ended(self, name: str, ledger: Ledger, code: int, others: list[Ledger]) -> None:
-        """Take note of a process that ended without being asked to; `others` are those that still run."""
+        """Record that a process exited without being asked to. `others` are the states of the processes still running."""
         self._one_started |= any(map(_has_started, [ledger, *others]))
         error = ledger.start_error and StartError(*ledger.start_error)
         may_pass = error.database_is_away if error else self._one_started

@@ -1,8 +1,8 @@
 """
-The parent of the worker processes: starts them, replaces them, stops them, and sets right what they held.
+The supervisor's main loop, which starts, monitors, replaces and stops the worker processes.
 
-One thread that waits for reports, ends of children and signals, and in between for its next deadline. It touches no
-database itself (`repairs.py` and `stand_in.py` do) and so always obeys.
+A single thread waits for reports, process exits, signals and its next deadline. That thread never uses the database, so
+it always responds to signals. Background threads in `recovery.py` and `lease_renewal.py` do the database work.
 """
 
 from __future__ import annotations
@@ -29,21 +29,22 @@ from django_pgbus.worker.supervisor.watchdog import Watchdog
 from django_pgbus.worker.supervisor.zombies import inherits_orphans, reap_orphans
 
 LONGEST_WAIT: Final = 1.0
-READ_EVERY: Final = 0.02  # reports are read in batches, however fast the jobs
-MARGIN: Final = 5.0  # beyond the grace: for cancelling, handing back and leaving
-REPAIR_TIME: Final = 10.0  # at the end, for the database to come back
+READ_EVERY: Final = 0.02  # read reports in batches, however fast the jobs are
+MARGIN: Final = 5.0  # added to the grace period, for cancelling jobs, requeueing them and exiting
+REPAIR_TIME: Final = 10.0  # at exit, how long pending repairs may wait for the database
 HASTE: Final = 1.0
-REPAIR_FIRST: Final = 5.0  # a replacement waits so long for the repair of its predecessor
+REPAIR_FIRST: Final = 5.0  # how long a new process waits for its predecessor's jobs to be requeued
 FIRST_BACKOFF: Final = 0.25
 LONGEST_BACKOFF: Final = 10.0
-HEALTHY_AFTER: Final = 10.0  # seconds of life after which an end is no failed start
+HEALTHY_AFTER: Final = 10.0  # a process that ran this long resets the restart backoff
 QUICK: Final = 1.0
-BURST_STARTS: Final = 5  # failed starts in a row after which a burst gives up
-SUSPENDED: Final = 5.0  # a turn that took longer: this process was stopped, silence proves nothing
+BURST_STARTS: Final = 5  # consecutive failed starts after which a --burst worker gives up
+# If a loop iteration takes longer, the supervisor itself was suspended, so missing reports do not indicate a stall.
+SUSPENDED: Final = 5.0
 
 
 class Slot:
-    """A place for one process, whoever fills it at the moment."""
+    """One of the `--processes` positions, with its current worker process and its restart backoff."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -51,12 +52,12 @@ class Slot:
         self.watchdog: Watchdog | None = None
         self.monitors: tuple[Watchdog | Prober | Overruns, ...] = ()
         self.failures = 0
-        self.start_at: float | None = 0.0  # None: not to be filled again
+        self.start_at: float | None = 0.0  # when to start the next process; None means never
         self.repair: Repair | None = None
 
     @property
     def due_at(self) -> float | None:
-        """Return when it is time for a new process; None where one lives, or none is to come."""
+        """Return when to start a new process, or None if one is running or no replacement is planned."""
         if self.child is not None or self.start_at is None:
             return None
         if self.repair is None or self.repair.tried:
@@ -64,13 +65,13 @@ class Slot:
         return max(self.start_at, self.repair.since + REPAIR_FIRST)
 
     def failed(self, *, anew: bool) -> float:
-        """Count an end that was none of ours and return the seconds until the next start."""
+        """Count a failure and return the seconds until the next start. `reset` restarts the backoff."""
         self.failures = 1 if anew else self.failures + 1
         return backoff(self.failures, first=FIRST_BACKOFF, longest=LONGEST_BACKOFF)
 
 
 class Supervisor:
-    """Runs one `runworker`."""
+    """Supervises the worker processes of one `runworker` command."""
 
     def __init__(
         self,
@@ -82,7 +83,7 @@ class Supervisor:
         starts: Starts | None = None,
         renew: Callable[[Renewal], None] | None = None,
     ) -> None:
-        """`wishes` are installed by the caller; `main` is the dotted path of what a child runs."""
+        """The caller installs the signal handlers of `wishes`. `main` is the dotted path of the function each child runs."""
         self.id = uuid.uuid4()
         self.plan = plan
         self.level = Level.RUN
@@ -91,21 +92,22 @@ class Supervisor:
         self._repairs = Repairs(repairer or DatabaseRepairs(), self._wishes.poke)
         self._stand_in = StandIn(plan.process)
         self._renew = renew or self._stand_in.submit
-        self._look_at = float("inf")  # when a monitor wants the next turn
+        self._look_at = float("inf")  # when the next monitor check is due
         self._main = main
         self._starts = starts
-        self._turned = float("inf")  # While `runworker` waits for migrations nobody turns, and nothing is wrong.
-        self._deadline: float | None = None  # when the next level is demanded
+        # When the main loop last ran. Infinite at first, so that /live succeeds while `runworker` waits for migrations.
+        self._turned = float("inf")
+        self._deadline: float | None = None  # when to escalate to the next shutdown stage
         self._leave_at: float | None = None
         self._some_failed = False
         self._inherits_orphans = inherits_orphans()
-        self._declared = False  # the subscriptions of this code, by one of the processes
+        self._declared = False  # whether a child has already stored the event subscriptions
 
     def run(self) -> int:
         """
-        Work until asked to stop, or until a burst is done, and return the exit code.
+        Supervise until a shutdown request or the end of a --burst run, and return the exit code.
 
-        0 when nothing is left to do; 1 when runs of a burst failed, or held jobs could not be put back.
+        The code is 1 if jobs failed during a --burst run or if some jobs could not be requeued, and 0 otherwise.
         """
         self._repairs.start()
         try:
@@ -124,7 +126,7 @@ class Supervisor:
         return 1 if left or self._some_failed else 0
 
     def status(self) -> Status:
-        """Return how it stands; called by the threads of the health endpoint."""
+        """Return the worker's health status. The threads of the health endpoint call this."""
         return Status.of(self.slots, level=self.level, turned=self._turned, lost=self._repairs.outstanding)
 
     def _over(self) -> bool:
@@ -134,7 +136,7 @@ class Supervisor:
             return True
         now = time.monotonic()
         self._leave_at = self._leave_at or now + REPAIR_TIME
-        # Whoever has signalled three times is not kept waiting for a database.
+        # After a third stop signal, wait only briefly for the database.
         return now >= self._leave_at - (REPAIR_TIME - HASTE if self._wishes.level == Level.KILL else 0.0)
 
     def _turn(self) -> None:
@@ -160,10 +162,10 @@ class Supervisor:
         self._look_at = min((moment for moment in moments if moment is not None), default=float("inf"))
 
     def _wait(self) -> None:
-        """Wait for somebody to speak, and listen."""
+        """Wait for a report, a process exit, a signal or the next deadline, and read the reports that arrived."""
         seconds = self._patience(time.monotonic())
         if self._hear(self._ready(seconds, reports=True)):
-            # What comes in the next moment is read in one go; ends and signals are not kept waiting.
+            # Pause so that further reports are read as one batch. Process exits and signals end the pause.
             self._hear(self._ready(READ_EVERY, reports=False))
 
     def _hear(self, ready: set[int]) -> bool:
@@ -198,23 +200,24 @@ class Supervisor:
         signals.process_started.send_robust(type(self), name=slot.name, worker=child.id, pid=child.pid)
 
     def _process_plan(self) -> ProcessPlan:
-        """Return what the next process is told."""
-        # In a rolling deployment workers of a newer version may have written theirs since: a replacement would undo it.
+        """Return the configuration for the next worker process."""
+        # Store the subscriptions only once. In a rolling deployment, a replacement process would otherwise overwrite
+        # those that newer workers have stored since.
         self._declared |= any(child.ledger.declared for child in self._living())
         return dataclasses.replace(self.plan.process, declares=False) if self._declared else self.plan.process
 
     def _demand(self, level: Level, now: float) -> None:
-        """Go to `level`, and to the next one if the children are not gone in time."""
+        """Enter the shutdown stage `level`, and set the deadline for escalating to the next stage."""
         self.level = level
         grace = self.plan.process.grace if level == Level.DRAIN else 0.0
-        # Never before a child's own grace has ended and it had the time to leave in order.
+        # The margin gives each child time to exit cleanly after its grace period.
         self._deadline = now + grace + MARGIN if level < Level.KILL else None
         signals.stop_demanded.send_robust(type(self), level=level, grace=grace)
         for child in self._living():
             child.ask(level)
 
     def _bury(self, slot: Slot, child: Child, code: int, now: float) -> None:
-        """Set right what an ended child held, and decide about its replacement."""
+        """Clean up after an exited worker process, queue the repair of its jobs, and schedule its replacement."""
         child.bury()
         books = child.ledger
         why = ending(
@@ -229,8 +232,8 @@ class Supervisor:
         held = books.held()
         slot.child, slot.watchdog, slot.repair, slot.monitors = None, None, None, ()
         orderly = not held and why in {Ending.DONE, Ending.RECYCLED}
-        child.end_programs(orderly=orderly)  # First, so that no program runs beside the next attempt of its job.
-        # It may have ended between a claim and its report, and nobody reports ranges of streams.
+        child.end_programs(orderly=orderly)  # Do this first, so that no subprocess overlaps the retry of its job.
+        # Repair even if no jobs are known: the process may have held stream ranges, or jobs that it had not yet reported.
         if not orderly:
             slot.repair = Repair(ending=why, worker=child.id, held=held, timed_out=books.timed_out)
             self._repairs.submit(slot.repair)

@@ -1,10 +1,12 @@
 """
-Names a worker process that no longer beats.
+Report a worker process that has stopped sending heartbeats, with the stack traces of its threads.
 
-No thread of the process can do that: a C call that keeps the GIL stops them all, and the heart with them. So the
-supervisor counts the seconds since the child's last state, and asks for the stacks; if no thread answers, it demands
-them by a signal whose handler needs no GIL (faulthandler). That reads frames of threads that may run, which can end a
-process, so it comes second. It only reports: `stand_in.py` keeps the leases, and `overruns.py` enforces timeouts.
+The process cannot report this itself, because a C call that holds the GIL blocks all its threads. The supervisor
+therefore measures the time since the process last reported its state, and then asks for the stacks. If no thread
+responds, it sends a signal whose handler (faulthandler) does not need the GIL. That is the last resort, because reading
+the frames of running threads can crash the process.
+
+The watchdog only reports. `lease_renewal.py` renews the leases, and `hard_timeouts.py` enforces timeouts.
 """
 
 from __future__ import annotations
@@ -14,12 +16,12 @@ from typing import Final
 from django_pgbus import signals
 from django_pgbus.worker.supervisor.child import Child
 
-FIRST_STATE: Final = 60.0  # seconds that imports may take before the first beat
-STACKS_TAKE: Final = 0.5  # seconds
+FIRST_STATE: Final = 60.0  # time allowed for imports before the first heartbeat
+STACKS_TAKE: Final = 0.5
 
 
 class Watchdog:
-    """Watches one child."""
+    """Watches one worker process for missing heartbeats."""
 
     def __init__(self, child: Child, lease: float) -> None:
         self._child = child
@@ -29,7 +31,7 @@ class Watchdog:
         self.stalled = False
 
     def look(self, now: float) -> float | None:
-        """Announce a stall that began or ended; return when to look again at the latest, or None while it stalls."""
+        """Send a signal if a stall has begun or ended. Return the time of the next check, or None during a stall."""
         child = self._child
         limit = max(self._lease, FIRST_STATE) if child.ledger.phase == "starting" else self._lease
         silent = now - child.heard
