@@ -9,7 +9,7 @@ from typing import Any, Protocol, TypeVar
 from django.db import transaction
 
 
-class Hook(Protocol):
+class CommitHook(Protocol):
     """An object that collects work during a transaction and does it after the commit. `spoken` is True once it has run."""
 
     spoken: bool
@@ -18,7 +18,7 @@ class Hook(Protocol):
         """Do the collected work. Django calls this after the commit."""
 
 
-H = TypeVar("H", bound=Hook)
+H = TypeVar("H", bound=CommitHook)
 
 
 def hook_of(connection: Any, make: Callable[[], H]) -> H:
@@ -31,10 +31,12 @@ def hook_of(connection: Any, make: Callable[[], H]) -> H:
     """
     savepoints = frozenset(connection.savepoint_ids)
     hooks: dict[Any, tuple[H, frozenset[str], int]] = connection.__dict__.setdefault("_pgbus_hooks", {})
-    hook, inside, place = hooks.get(make, (None, savepoints, 0))
+    hook, inside, index = hooks.get(make, (None, savepoints, 0))
     # The hook's index in the list never changes: a rollback that removes an earlier callback removes this one too.
-    stands = any(getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[place : place + 1])
-    if hook is None or hook.spoken or not stands or not inside <= savepoints:
+    registered = any(
+        getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[index : index + 1]
+    )
+    if hook is None or hook.spoken or not registered or not inside <= savepoints:
         hook = make()
         hooks[make] = (hook, savepoints, len(connection.run_on_commit))
         transaction.on_commit(hook.speak, using=connection.alias, robust=True)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import psycopg
 from psycopg.pq import TransactionStatus
 
-CANCEL_TIMEOUT: Final = 2.0  # for the server to accept a cancel request
+CANCEL_TIMEOUT_SECONDS: Final = 2.0  # for the server to accept a cancel request
 CANCEL_AGAIN: Final = 0.2  # the server ignores a request that arrives before the statement
 CANCEL_FOR: Final = 5.0  # after this, stop trying to cancel the statement
 CLIENT_CHECK_MS: Final = 100
@@ -30,7 +30,7 @@ def is_running(session: Any) -> bool:
 def cancel(session: Any) -> None:
     """Ask the server to cancel the running statement. May be called from any thread."""
     with contextlib.suppress(psycopg.Error):
-        session.cancel_safe(timeout=CANCEL_TIMEOUT)
+        session.cancel_safe(timeout=CANCEL_TIMEOUT_SECONDS)
 
 
 def cancel_abandoned(session: Any) -> None:
@@ -48,7 +48,7 @@ def cancel_abandoned(session: Any) -> None:
                 pgconn.consume_input()
 
 
-def end_with_client(session: Any) -> None:
+def abort_on_disconnect(session: Any) -> None:
     """Make the server abort the session's statement if this process dies. By default it keeps running and may commit."""
     # Sent directly through libpq, so that no transaction begins and nothing is raised if the server rejects the setting.
     session.pgconn.exec_((_CHECK_CLIENT % (CLIENT_CHECK_MS, session.pgconn.backend_pid)).encode())

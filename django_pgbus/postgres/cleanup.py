@@ -73,7 +73,9 @@ def as_it_was(alias: str) -> Iterator[None]:
         _close(alias, outer)
         raise
     if _close(alias, outer):
-        raise RuntimeError("It left a transaction open inside the one that it runs in.")
+        raise RuntimeError(
+            "The handler or hook left a transaction open (an unclosed atomic() block). It was rolled back."
+        )
 
 
 def _close(alias: str, outer: int) -> bool:

@@ -12,13 +12,13 @@ from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
-MOST: Final = 200  # The cache needs a limit because each stream adds statements with different SQL.
+MAX_CURSORS: Final = 200  # The cache needs a limit because each stream adds statements with different SQL.
 # A cursor keeps its last result in memory, so cursors with larger results are not cached. Creating a cursor costs little
 # compared with reading many rows.
-FEW_ROWS: Final = 10
+MAX_CACHED_ROWS: Final = 10
 
 
-class KeptCursors:
+class CursorCache:
     """The cached cursors of one database session. Use it only in the thread that owns the session."""
 
     def __init__(self, connection: Any) -> None:
@@ -31,7 +31,7 @@ class KeptCursors:
         cursor = self._cursors.pop(text, None) or self._connection.cursor()
         cursor.execute(text, params)
         answer = read(cursor)
-        if cursor.rowcount <= FEW_ROWS and len(self._cursors) < MOST:
+        if cursor.rowcount <= MAX_CACHED_ROWS and len(self._cursors) < MAX_CURSORS:
             self._cursors[text] = cursor
         else:
             cursor.close()

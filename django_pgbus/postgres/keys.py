@@ -7,7 +7,7 @@ import re
 from typing import Final
 
 # Longer keys are hashed, because an index entry may use at most a third of a page.
-LONGEST: Final = 255
+MAX_KEY_BYTES: Final = 255
 _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
 _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 
@@ -15,7 +15,7 @@ _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 def why_unusable(key: object) -> str | None:
     """Return why a key is invalid, as the end of a sentence about the key, or None if it is valid."""
     if not isinstance(key, str):
-        return f"is a {type(key).__name__}, not a text"
+        return f"must be a string, got {type(key).__name__}"
     if not key:
         return "is empty"
     if _UNUSABLE.search(key):
@@ -35,7 +35,7 @@ def stored(key: str) -> str:
         return str(key)
     raw = key.encode()
     # A key that looks like a hash is hashed too, so that it cannot collide with the hash of another key.
-    if len(raw) <= LONGEST and not _HASHED.match(key):
+    if len(raw) <= MAX_KEY_BYTES and not _HASHED.match(key):
         return key
     return f"sha256:{hashlib.sha256(raw).hexdigest()}"
 

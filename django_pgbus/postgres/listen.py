@@ -19,14 +19,14 @@ import psycopg
 from django.db import connections
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.own_connection import NOTICES, SETTLED_IN
-from django_pgbus.postgres.stall_detection import AnswerWatch
+from django_pgbus.postgres.own_connection import SETTLED_IN, TCP_OPTIONS
+from django_pgbus.postgres.stall_detection import StallDetector
 
 CHANNEL: Final = "pgbus"
 SELF_TEST_WAIT: Final = 2.0
 # Rounds of the test for a transaction pooler. One is not enough: a busy pooler may assign the same session twice by
 # chance.
-LENDINGS: Final = 5
+POOLER_TEST_ROUNDS: Final = 5
 
 
 class Listener:
@@ -34,7 +34,7 @@ class Listener:
 
     def __init__(self) -> None:
         self._session: psycopg.Connection[Any] | None = None
-        self._overheard: list[str] = []  # payloads that arrived while a statement was running
+        self._buffered: list[str] = []  # payloads that arrived while a statement was running
         self._pooled = False
         self._listens = False
 
@@ -47,7 +47,7 @@ class Listener:
         """Connect and, unless a pooler is in between, send LISTEN. Raise psycopg.OperationalError on failure."""
         self.close()
         self._session = self._connect()
-        self._session.add_notify_handler(lambda notify: self._overheard.append(notify.payload))
+        self._session.add_notify_handler(lambda notify: self._buffered.append(notify.payload))
         self._pooled = self._session.info.backend_pid != _backend(self._session)
         self._listens = False
         if not self._pooled:
@@ -57,11 +57,11 @@ class Listener:
     def _connect(self) -> psycopg.Connection[Any]:
         wrapper = connections[get_settings().LISTEN_DATABASE or database()]
         params = {**wrapper.get_connection_params(), "connect_timeout": 5, "application_name": "pgbus listen"}
-        params |= {**NOTICES, "prepare_threshold": None}
+        params |= {**TCP_OPTIONS, "prepare_threshold": None}
         for ours in ("context", "cursor_factory", "pool", "server_side_binding"):
             params.pop(ours, None)
         session = psycopg.connect(**params, autocommit=True)
-        AnswerWatch(session, params)
+        StallDetector(session, params)
         return session
 
     def _listen(self) -> None:
@@ -80,14 +80,14 @@ class Listener:
         """Send a test notification. Return whether it arrived, and the other notifications received in the meantime."""
         assert self._session is not None
         if not self._pooled:
-            return self._hears(self._session)
+            return self._test_notification_from(self._session)
         with contextlib.closing(self._connect()) as another:
-            if _take_turns(self._session, another):
+            if _is_transaction_pooled(self._session, another):
                 return False, []  # Do not send LISTEN: the pooler would pass our notifications to other clients.
             self._listen()
-            return self._hears(another)
+            return self._test_notification_from(another)
 
-    def _hears(self, sender: psycopg.Connection[Any]) -> tuple[bool, list[Any]]:
+    def _test_notification_from(self, sender: psycopg.Connection[Any]) -> tuple[bool, list[Any]]:
         token = uuid.uuid4().hex
         sender.execute("SELECT pg_notify(%s::text, %s::text)", [CHANNEL, json.dumps(["test", token])])
         others: list[Any] = []
@@ -124,7 +124,7 @@ class Listener:
         # Read through libpq, because psycopg's notifies() would hold the connection's lock. consume_input() raises if the
         # server has gone.
         session.pgconn.consume_input()
-        texts, self._overheard = self._overheard, []
+        texts, self._buffered = self._buffered, []
         while notification := session.pgconn.notifies():
             texts.append(notification.extra.decode("utf-8", "replace"))
         messages = []
@@ -143,10 +143,10 @@ def _backend(session: psycopg.Connection[Any]) -> int:
     return int(row[0])
 
 
-def _take_turns(one: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:
+def _is_transaction_pooled(one: psycopg.Connection[Any], another: psycopg.Connection[Any]) -> bool:
     """Detect a transaction pooler: return whether one client sees two server sessions, or two clients share one."""
     ours, theirs = set(), set()
-    for _ in range(LENDINGS):
+    for _ in range(POOLER_TEST_ROUNDS):
         # Query twice. Otherwise a pooler that alternates between two sessions would always give each client the same one.
         ours |= {_backend(one), _backend(one)}
         theirs.add(_backend(another))

@@ -18,15 +18,20 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.cursors import KeptCursors
-from django_pgbus.postgres.pooler import carrier_of
-from django_pgbus.postgres.stall_detection import PATIENCE, watch_answers
+from django_pgbus.postgres.cursors import CursorCache
+from django_pgbus.postgres.pooler import pooler_wrapper
+from django_pgbus.postgres.stall_detection import PATIENCE, detect_stalls
 from django_pgbus.postgres.statement import Statement
 
 # TCP options that detect an unreachable server: after 25 seconds without traffic, or when sent data is not acknowledged
 # for 10 seconds. With the system's defaults, the client would retry for 15 minutes and the server would keep the session
 # for two hours.
-NOTICES: Final = {"keepalives_idle": 10, "keepalives_interval": 5, "keepalives_count": 3, "tcp_user_timeout": 10_000}
+TCP_OPTIONS: Final = {
+    "keepalives_idle": 10,
+    "keepalives_interval": 5,
+    "keepalives_count": 3,
+    "tcp_user_timeout": 10_000,
+}
 _SETTING: Final = re.compile(r"set_config\('(\w+)', (?:'(.*?)'|%\((\w+)\)s::text), false\)")
 
 
@@ -35,7 +40,7 @@ class SessionSettings(Statement):
 
     def hold(self, **params: str) -> None:
         """Apply the settings to all later statements on this thread's connection, which must be open."""
-        carrier = carrier_of(connections[database()])
+        carrier = pooler_wrapper(connections[database()])
         if carrier is None:
             self.tuples(**params)
         else:
@@ -104,7 +109,7 @@ def own_connection(
         "server_side_binding": True,
         "prepare_threshold": None,
         "connect_timeout": connect_timeout,
-        **NOTICES,
+        **TCP_OPTIONS,
         "application_name": f"pgbus {purpose}",
         **options,
     }
@@ -114,16 +119,16 @@ def own_connection(
     settings["AUTOCOMMIT"] = True
     connection = template.__class__(settings, alias)
     connection.queries_log = deque(maxlen=0)  # Keep no query log, even with DEBUG: it would only use memory.
-    watch_answers(connection, patience)
+    detect_stalls(connection, patience)
     connections[alias] = connection
     return connection
 
 
 def prepare_statements(connection: Any) -> None:
     """Prepare each statement on first use and reuse its cursor, unless the connection goes through a pooler."""
-    if carrier_of(connection) is None:
+    if pooler_wrapper(connection) is None:
         connection.connection.prepare_threshold = 0
-        connection.pgbus_cursors = KeptCursors(connection)
+        connection.pgbus_cursors = CursorCache(connection)
 
 
 def close(connection: BaseDatabaseWrapper) -> None:

@@ -8,22 +8,22 @@ from django.db.backends.postgresql.base import Cursor
 
 from django_pgbus.postgres.statement import Statement
 
-WHOSE = Statement(sql="SELECT pg_backend_pid() AS backend")
+BACKEND_PID = Statement(sql="SELECT pg_backend_pid() AS backend")
 # Settings that are not sent through a pooler. SET LOCAL ends with the transaction, so settings that matter between
 # transactions would have no effect. The `tcp_*` settings are skipped too, since the client's connection ends at the
 # pooler.
-NOT_CARRIED = frozenset({"idle_session_timeout", "plan_cache_mode"})
-OF_A_TRANSACTION = {"default_transaction_isolation": "transaction_isolation"}
-CARRIED_BY = ("SELECT", "WITH", "INSERT", "UPDATE", "DELETE")
+SKIPPED_SETTINGS = frozenset({"idle_session_timeout", "plan_cache_mode"})
+TRANSACTION_EQUIVALENTS = {"default_transaction_isolation": "transaction_isolation"}
+PREFIXED_COMMANDS = ("SELECT", "WITH", "INSERT", "UPDATE", "DELETE")
 
 
 def is_pooled(connection: Any) -> bool:
     """Return whether this thread's connection goes through a pooler, which reports a different pid than the server."""
-    backend = WHOSE.row().backend
+    backend = BACKEND_PID.row().backend
     return bool(connection.connection.info.backend_pid != backend)
 
 
-class Carrier:
+class LocalSettingsWrapper:
     """
     A Django execute wrapper that prefixes each statement with SET LOCAL commands.
 
@@ -40,15 +40,15 @@ class Carrier:
     def take(self, settings: dict[str, str]) -> None:
         """Add settings to those that are sent with each statement."""
         self._settings |= {
-            OF_A_TRANSACTION.get(name, name): value
+            TRANSACTION_EQUIVALENTS.get(name, name): value
             for name, value in settings.items()
-            if name not in NOT_CARRIED and not name.startswith("tcp_")
+            if name not in SKIPPED_SETTINGS and not name.startswith("tcp_")
         }
         self._text = "".join(f"SET LOCAL {name} = '{value}';\n" for name, value in self._settings.items())
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
         """Execute the settings and the statement, and advance the cursor to the statement's result."""
-        if many or not sql.lstrip().startswith(CARRIED_BY):
+        if many or not sql.lstrip().startswith(PREFIXED_COMMANDS):
             return execute(sql, params, many, context)
         result = execute(self._text + sql, params, many, context)
         cursor = context["cursor"].cursor
@@ -57,9 +57,9 @@ class Carrier:
         return result
 
 
-def carrier_of(connection: Any) -> Carrier | None:
-    """Return the connection's `Carrier`, installing it if needed, or None if the connection does not go through a pooler."""
+def pooler_wrapper(connection: Any) -> LocalSettingsWrapper | None:
+    """Return the connection's `LocalSettingsWrapper`, installing it if needed, or None if the connection does not go through a pooler."""
     for wrapper in connection.execute_wrappers:
-        if isinstance(wrapper, Carrier):
+        if isinstance(wrapper, LocalSettingsWrapper):
             return wrapper
-    return Carrier(connection) if is_pooled(connection) else None
+    return LocalSettingsWrapper(connection) if is_pooled(connection) else None

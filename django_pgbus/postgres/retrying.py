@@ -18,11 +18,11 @@ T = TypeVar("T")
 LOCK_NOT_AVAILABLE = "55P03"
 # Serialization failure, deadlock, lock timeout.
 CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})
-ATTEMPTS = 5
-LOSS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
+MAX_ATTEMPTS = 5
+CONNECTION_ERRORS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
 # libpq reports a failed login only as text, without a SQLSTATE. A message that is not in English does not match this
 # pattern, and is treated as a temporary outage.
-REFUSAL = re.compile(
+LOGIN_FAILURE = re.compile(
     r"authentication failed|no password supplied|pg_hba\.conf|(database|role) .* does not exist|no such (database|user)"
     r"|permission denied for database|not permitted to log in|invalid \w+ value"
 )
@@ -46,12 +46,12 @@ def is_connection_loss(error: BaseException) -> bool:
         # 08: connection exception. 57P: shutdown, start-up or idle session timeout. 25006: the server has become a
         # standby. 25P03 and 25P04: transaction timeouts. 53300: too many clients.
         return state.startswith(("08", "57P")) or state in {"25006", "25P03", "25P04", "53300"}
-    return isinstance(error, LOSS)
+    return isinstance(error, CONNECTION_ERRORS)
 
 
 def is_refusal(error: BaseException) -> bool:
     """Return whether a connection failed for a reason that waiting does not fix, such as a wrong password."""
-    return isinstance(error, LOSS) and REFUSAL.search(str(error)) is not None
+    return isinstance(error, CONNECTION_ERRORS) and LOGIN_FAILURE.search(str(error)) is not None
 
 
 def is_server_trouble(error: BaseException) -> bool:
@@ -60,7 +60,7 @@ def is_server_trouble(error: BaseException) -> bool:
     return (sqlstate(error) or "").startswith(("53", "57", "58"))
 
 
-def retrying(transition: Callable[[], T], *, attempts: int = ATTEMPTS) -> T:
+def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
     """
     Call `transition` and return its result, retrying after a serialization failure, a deadlock or a lock timeout.
 

@@ -9,7 +9,7 @@ from django.db import connections
 from django_pgbus.conf import database
 from django_pgbus.postgres.statement import Statement
 
-MOST_STEPS: Final = 1_000_000
+MAX_STEPS: Final = 1_000_000
 
 # setval() is not atomic with the preceding read: another session could pass the target in between, and its numbers would
 # then be issued twice. A gap of up to `steps` is therefore closed with nextval(), which also needs only the USAGE
@@ -51,9 +51,9 @@ def advance(name: str, highest: int, *, using: str | None = None) -> bool:
     """
     Make a sequence return only numbers above `highest`. Return whether it had to be advanced.
 
-    A role without the UPDATE privilege advances the sequence by at most `MOST_STEPS` per call. A role without USAGE
+    A role without the UPDATE privilege advances the sequence by at most `MAX_STEPS` per call. A role without USAGE
     cannot advance it.
     """
     with connections[using or database()].cursor() as cursor:
-        cursor.execute(ADVANCE.sql, {"name": name, "highest": highest, "steps": MOST_STEPS})
+        cursor.execute(ADVANCE.sql, {"name": name, "highest": highest, "steps": MAX_STEPS})
         return cursor.fetchone() is not None

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from django_pgbus.postgres.cancelling import is_running
 
-LONGEST_CACHED: Final = 8192  # longer statements are analysed each time
+MAX_CACHED_CHARACTERS: Final = 8192  # longer statements are analysed each time
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
 _ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
@@ -107,7 +107,7 @@ def changes_session(sql: str) -> bool:
     """Return whether a statement may change session state that outlasts the transaction."""
     if _ORM.match(sql) and ";" not in sql and "advisory" not in (lower := sql.lower()) and "set_config" not in lower:
         return False
-    return _cached(sql) if len(sql) <= LONGEST_CACHED else _changes_session(sql)
+    return _cached(sql) if len(sql) <= MAX_CACHED_CHARACTERS else _changes_session(sql)
 
 
 def _changes_session(sql: str) -> bool:

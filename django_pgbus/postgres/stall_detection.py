@@ -8,7 +8,7 @@ and checks whether the server is running the statement:
 - If it is, the thread keeps waiting and checks again later.
 - If it is not, the connection is closed and the statement raises OperationalError, as for any lost connection. The
   server session is terminated to release its locks.
-- If `UNCONFIRMED_ROUNDS` checks in a row fail, the connection is also treated as lost.
+- If `MAX_FAILED_CHECKS` checks in a row fail, the connection is also treated as lost.
 
 Waiting time is summed over psycopg's polls of the socket, so time during which this process was suspended does not
 count.
@@ -27,11 +27,11 @@ import psycopg
 from django_pgbus.postgres.statement import Statement
 
 PATIENCE: Final = 5.0
-UNCONFIRMED_ROUNDS: Final = 3
-LONGEST_POLL: Final = 0.2  # the most waiting time that one poll can add; psycopg polls every 0.1 s
+MAX_FAILED_CHECKS: Final = 3
+MAX_POLL_SECONDS: Final = 0.2  # the most waiting time that one poll can add; psycopg polls every 0.1 s
 # Before closing, wait this fraction of `patience` longer, in case the response was sent during the check.
-LAST_CHANCE: Final = 0.2
-CONNECT_TIMEOUT: Final = 3
+FINAL_WAIT_FRACTION: Final = 0.2
+CONNECT_TIMEOUT_SECONDS: Final = 3
 
 # Find the stalled session. A pid can be reused, or belong to another server, so the session's application name and age
 # must match too. Behind a pooler the pid is unknown, so any session with that name and a slow statement matches.
@@ -62,7 +62,7 @@ class _Server(Enum):
     UNKNOWN = auto()
 
 
-class AnswerWatch:
+class StallDetector:
     """Applies stall detection to every statement of one database session, including COMMIT."""
 
     def __init__(
@@ -106,11 +106,11 @@ class AnswerWatch:
         """Yield once per timed-out poll, and raise `NoAnswer` when the connection is found to be dead."""
         self.silent_for = 0.0
         unconfirmed = 0
-        while unconfirmed < UNCONFIRMED_ROUNDS:
+        while unconfirmed < MAX_FAILED_CHECKS:
             yield from self._polls_for(self._patience)
             found = self._ask_server(terminate=False)
             if found is _Server.NOT_WORKING:
-                yield from self._polls_for(self._patience * LAST_CHANCE)
+                yield from self._polls_for(self._patience * FINAL_WAIT_FRACTION)
                 if self._ask_server(terminate=True) is not _Server.WORKING:
                     break
             unconfirmed = unconfirmed + 1 if found is _Server.UNKNOWN else 0
@@ -121,18 +121,18 @@ class AnswerWatch:
         while self.silent_for < until:
             before = time.monotonic()
             yield
-            self.silent_for += min(time.monotonic() - before, LONGEST_POLL)
+            self.silent_for += min(time.monotonic() - before, MAX_POLL_SECONDS)
 
     def _ask_server(self, *, terminate: bool) -> _Server:
         if self._params is None:
             return _Server.NOT_WORKING
         params = dict(self._params)
-        params.update(connect_timeout=CONNECT_TIMEOUT, prepare_threshold=None, autocommit=True)
-        for of_django in ("context", "cursor_factory"):
-            params.pop(of_django, None)
+        params.update(connect_timeout=CONNECT_TIMEOUT_SECONDS, prepare_threshold=None, autocommit=True)
+        for django_only in ("context", "cursor_factory"):
+            params.pop(django_only, None)
         try:
             with contextlib.closing(psycopg.connect(**params)) as probe:
-                AnswerWatch(probe, None, min(self._patience, CONNECT_TIMEOUT))
+                StallDetector(probe, None, min(self._patience, CONNECT_TIMEOUT_SECONDS))
                 wanted = {
                     "probe_pid": probe.info.backend_pid,
                     "pid": self._pid,
@@ -149,13 +149,13 @@ class AnswerWatch:
         return _Server.NOT_WORKING
 
 
-def watch_answers(connection: Any, patience: float = PATIENCE) -> None:
+def detect_stalls(connection: Any, patience: float = PATIENCE) -> None:
     """Add stall detection to each session that a Django connection opens, and store the watcher as `pgbus_answers`."""
     open_session = connection.get_new_connection
 
     def open_watched_session(params: dict[str, Any]) -> Any:
         session = open_session(params)
-        connection.pgbus_answers = AnswerWatch(session, params, patience)
+        connection.pgbus_answers = StallDetector(session, params, patience)
         return session
 
     connection.get_new_connection = open_watched_session

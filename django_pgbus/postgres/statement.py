@@ -11,12 +11,12 @@ from typing import Any, Final, TypeVar
 from django.db import DEFAULT_DB_ALIAS, ProgrammingError, connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.cursors import KeptCursors
+from django_pgbus.postgres.cursors import CursorCache
 
 T = TypeVar("T")
 
 UNDEFINED_OBJECT: Final = frozenset({"42P01", "42703", "42883"})  # SQLSTATE: table, column, function
-LONGEST_CACHED: Final = 4096  # psycopg parses a longer statement again every time it is sent
+MAX_CACHED_CHARACTERS: Final = 4096  # psycopg parses a longer statement again every time it is sent
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +42,7 @@ class Statement:
     @property
     def sent(self) -> str:
         """Return the SQL to send to the server. Indentation and comment lines are removed from a long statement."""
-        return self.sql if len(self.sql) <= LONGEST_CACHED else _compact(self.sql)
+        return self.sql if len(self.sql) <= MAX_CACHED_CHARACTERS else _compact(self.sql)
 
     def tuples(self, **params: Any) -> list[tuple[Any, ...]]:
         """Run the statement and return all rows as plain tuples, which is faster than `rows()`."""
@@ -62,7 +62,7 @@ class Statement:
 
     def _run(self, params: dict[str, Any], read: Callable[[Any], T]) -> T:
         connection = connections[database()]
-        kept: KeptCursors | None = getattr(connection, "pgbus_cursors", None)
+        kept: CursorCache | None = getattr(connection, "pgbus_cursors", None)
         if kept is not None and kept.session is connection.connection:
             return kept.run(self.sent, params or None, read)
         with connection.cursor() as cursor:

@@ -3,7 +3,7 @@
 
 Django's autoreloader owns the main thread and the signal handlers, so the worker runs in another thread, without a
 supervisor or a health endpoint. The worker is asked to drain when the autoreloader exits. A job that is still running
-after `SECONDS` is cut off, and runs again when its lease expires.
+after `DRAIN_SECONDS` is cut off, and runs again when its lease expires.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from django.utils.module_loading import import_string
 
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.console import log_to_stderr
-from django_pgbus.worker.shutdown import Level, demands
+from django_pgbus.worker.shutdown import ShutdownStage, demands
 from django_pgbus.worker.supervisor.child import MAIN
 
-SECONDS: Final = 3.0
+DRAIN_SECONDS: Final = 3.0
 
 _serving: list[threading.Thread] = []
 
@@ -46,10 +46,10 @@ def _serve(plan: WorkerPlan, main: str) -> None:
 
 def _drain() -> None:
     """Stop the worker. This must happen before the interpreter shuts down, because no thread can be started after that."""
-    deadline = time.monotonic() + SECONDS
+    deadline = time.monotonic() + DRAIN_SECONDS
     for thread in _serving:
-        demands().ask(Level.DRAIN)
+        demands().ask(ShutdownStage.DRAIN)
         thread.join(max(0.0, deadline - time.monotonic()) * 0.7)
         if thread.is_alive():
-            demands().ask(Level.NOW)
+            demands().ask(ShutdownStage.NOW)
             thread.join(max(0.0, deadline - time.monotonic()))

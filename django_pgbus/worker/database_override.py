@@ -12,7 +12,7 @@ from django_pgbus.conf import database
 def use_database(alias: str) -> None:
     """Make pgbus use the database `alias` in this process. Raise ValueError if the alias is not in DATABASES."""
     if alias not in connections:
-        raise ValueError(f"There is no database {alias!r}; DATABASES has {', '.join(sorted(connections))}.")
+        raise ValueError(f"There is no database {alias!r}. DATABASES has {', '.join(sorted(connections))}.")
     if alias == database():
         return
     changed = {**(getattr(settings, "PGBUS", None) or {}), "DATABASE": alias}

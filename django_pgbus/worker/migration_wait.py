@@ -19,12 +19,12 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import is_refusal
-from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.shutdown import Demands, ShutdownStage
 
-PATIENCE: Final = 60.0
-LOOK_EVERY: Final = 1.0
+MAX_WAIT_SECONDS: Final = 60.0
+POLL_SECONDS: Final = 1.0
 # Consecutive rejected logins before giving up. A new server may get its roles and databases shortly after it starts.
-MOST_REFUSALS: Final = 3
+MAX_REJECTED_LOGINS: Final = 3
 LABEL: Final = "pgbus"
 
 # Checks only the privileges that every worker needs. pgbus_doctor checks the rest.
@@ -78,7 +78,7 @@ def missing_privileges() -> list[str]:
         return [f"{row.privileges} on {row.name}" for row in MISSING_PRIVILEGES.rows()]
 
 
-def wait_for_migrations(wishes: Demands, *, seconds: float = PATIENCE) -> list[str]:
+def wait_for_migrations(shutdown: Demands, *, seconds: float = MAX_WAIT_SECONDS) -> list[str]:
     """
     Wait up to `seconds` for the pgbus migrations to be applied, and return those that are still missing.
 
@@ -87,29 +87,29 @@ def wait_for_migrations(wishes: Demands, *, seconds: float = PATIENCE) -> list[s
     login or is still unreachable at the deadline.
     """
     deadline = time.monotonic() + seconds
-    said = False
+    reported = False
     refusals = 0
     while True:
         try:
-            missing, away = missing_migrations(), None
+            missing, outage = missing_migrations(), None
         except OperationalError as error:
-            missing, away = [], error
+            missing, outage = [], error
         ours = [name for name in missing if name.startswith(f"{LABEL}.")]
-        if wishes.level > Level.RUN:
+        if shutdown.level > ShutdownStage.RUN:
             return []
-        if not (ours or away):
+        if not (ours or outage):
             if missing:
                 signals.migrations_unapplied.send_robust(wait_for_migrations, missing=missing, database=database())
             return []
-        if not said:
-            said = True
-            if away:
-                signals.database_lost.send_robust(wait_for_migrations, part="supervisor", exception=away)
+        if not reported:
+            reported = True
+            if outage:
+                signals.database_lost.send_robust(wait_for_migrations, part="supervisor", exception=outage)
             else:
                 signals.migrations_awaited.send_robust(wait_for_migrations, missing=ours, database=database())
-        refusals = refusals + 1 if away and is_refusal(away) else 0
-        if time.monotonic() >= deadline or refusals >= MOST_REFUSALS:
-            if away:
-                raise away
+        refusals = refusals + 1 if outage and is_refusal(outage) else 0
+        if time.monotonic() >= deadline or refusals >= MAX_REJECTED_LOGINS:
+            if outage:
+                raise outage
             return ours
-        wishes.wait(LOOK_EVERY)
+        shutdown.wait(POLL_SECONDS)

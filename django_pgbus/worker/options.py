@@ -15,16 +15,16 @@ def seconds(text: str) -> float:
     try:
         value = float(text)
     except ValueError:
-        raise ArgumentTypeError(f"{text!r} is no number of seconds.") from None
+        raise ArgumentTypeError(f"Expected a number of seconds, got {text!r}.") from None
     if not 0 <= value < math.inf:  # also rejects NaN
-        raise ArgumentTypeError(f"A number of seconds is finite and not negative; {text!r} is not.")
+        raise ArgumentTypeError(f"Expected a finite number of seconds that is not negative, got {text!r}.")
     return value
 
 
-def some_seconds(text: str) -> float:
+def positive_seconds(text: str) -> float:
     """Parse a number of seconds greater than zero."""
     if (value := seconds(text)) == 0:
-        raise ArgumentTypeError("This takes a number of seconds above 0.")
+        raise ArgumentTypeError(f"Expected a number of seconds above 0, got {text!r}.")
     return value
 
 
@@ -33,9 +33,9 @@ def count(text: str) -> int:
     try:
         value = int(text)
     except ValueError:
-        raise ArgumentTypeError(f"{text!r} is no whole number.") from None
+        raise ArgumentTypeError(f"Expected a whole number, got {text!r}.") from None
     if value < 1:
-        raise ArgumentTypeError(f"This takes a whole number from 1 on, not {value}.")
+        raise ArgumentTypeError(f"Expected a whole number of at least 1, got {value}.")
     return value
 
 
@@ -48,7 +48,7 @@ def size(text: str) -> int:
     except ValueError:
         value = math.nan
     if unit not in UNITS or not 0 < value < math.inf:
-        raise ArgumentTypeError(f"{text!r} is no amount of memory; write for example 512M or 2G.")
+        raise ArgumentTypeError(f"Expected an amount of memory, such as 512M or 2G, got {text!r}.")
     return int(value * UNITS[unit])
 
 
@@ -56,7 +56,7 @@ def address(text: str) -> tuple[str, int]:
     """Parse "8001", "127.0.0.1:8001" or "[::1]:8001" into (host, port). An empty host means all interfaces."""
     host, _, port = text.rpartition(":")
     if not (port.isascii() and port.isdigit() and int(port) < 1 << 16):
-        raise ArgumentTypeError(f"{text!r} is no port; write 8001, or 127.0.0.1:8001.")
+        raise ArgumentTypeError(f"Expected a port, such as 8001 or 127.0.0.1:8001, got {text!r}.")
     if ":" in host and not (host.startswith("[") and host.endswith("]")) and not _is_ipv6(host):
         raise ArgumentTypeError(f"Expected an IPv6 address in brackets and a port, such as [::1]:8001, got {text!r}.")
     return host.removeprefix("[").removesuffix("]"), int(port)
@@ -73,5 +73,7 @@ def _is_ipv6(host: str) -> bool:
 def name(text: str) -> str:
     """Validate and return a worker name."""
     if not 0 < len(text) < 64 or not text.isprintable():
-        raise ArgumentTypeError(f"The name of a worker has 1 to 63 printable characters, {text!r} has {len(text)}.")
+        raise ArgumentTypeError(
+            f"Expected a name of 1 to 63 printable characters, got {text!r} ({len(text)} characters)."
+        )
     return text

@@ -14,9 +14,9 @@ from django_pgbus.postgres.retrying import is_refusal
 from django_pgbus.worker import autoreload, console, django_setup, under_test
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import missing_privileges, wait_for_migrations
-from django_pgbus.worker.shutdown import Demands, Level, demands
+from django_pgbus.worker.shutdown import Demands, ShutdownStage, demands
 from django_pgbus.worker.supervisor.http_health import HealthServer
-from django_pgbus.worker.supervisor.start_failures import Starts
+from django_pgbus.worker.supervisor.start_failures import StartFailures
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 
 
@@ -40,15 +40,15 @@ def work(plan: WorkerPlan) -> int:
     if plan.process.reload:
         return autoreload.work(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=described))
-    wishes = demands()
-    wishes.install()
+    shutdown = demands()
+    shutdown.install()
     health = None
     try:
-        starts = Starts(lambda: wishes.ask(Level.DRAIN))
-        supervisor = Supervisor(plan, wishes=wishes, starts=starts)
+        starts = StartFailures(lambda: shutdown.ask(ShutdownStage.DRAIN))
+        supervisor = Supervisor(plan, wishes=shutdown, starts=starts)
         if plan.health is not None:
             health = _open_health(plan.health, supervisor)
-        _await_database(wishes)
+        _await_database(shutdown)
         with _allowed_to_spawn():
             code = supervisor.run()
         if starts.failure:
@@ -57,8 +57,8 @@ def work(plan: WorkerPlan) -> int:
     finally:
         if health is not None:
             health.close()
-        wishes.restore()
-        wishes.level = Level.RUN  # A test may start another worker in this process.
+        shutdown.restore()
+        shutdown.level = ShutdownStage.RUN  # A test may start another worker in this process.
 
 
 @contextlib.contextmanager
@@ -82,11 +82,11 @@ def _open_health(address: tuple[str, int], supervisor: Supervisor) -> HealthServ
     return health
 
 
-def _await_database(wishes: Demands) -> None:
+def _await_database(shutdown: Demands) -> None:
     try:
-        if missing := wait_for_migrations(wishes):
+        if missing := wait_for_migrations(shutdown):
             raise CannotStart(f"The database lacks {', '.join(missing)}. Run `manage.py migrate`.")
-        if wishes.level == Level.RUN:
+        if shutdown.level == ShutdownStage.RUN:
             _check_privileges()
     except OperationalError as error:
         what = "refuses the connection" if is_refusal(error) else "cannot be reached"

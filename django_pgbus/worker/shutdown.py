@@ -24,7 +24,7 @@ from typing import Any
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT)
 
 
-class Level(IntEnum):
+class ShutdownStage(IntEnum):
     """How urgently a process has been asked to shut down."""
 
     RUN = 0
@@ -33,12 +33,15 @@ class Level(IntEnum):
     KILL = 3
 
 
+Level = ShutdownStage  # The former name. Receivers of the `stop_demanded` signal may import it.
+
+
 class Demands:
     """The shutdown stage requested for this process, with a file descriptor that becomes readable on each request."""
 
     def __init__(self) -> None:
-        self.level = Level.RUN
-        self._before: dict[signal.Signals, Any] = {}
+        self.level = ShutdownStage.RUN
+        self._previous_handlers: dict[signal.Signals, Any] = {}
         self._reader, self._writer = os.pipe()
         os.set_blocking(self._reader, False)
         os.set_blocking(self._writer, False)
@@ -47,7 +50,7 @@ class Demands:
         """Return the file descriptor to wait on. `settle` clears it."""
         return self._reader
 
-    def ask(self, level: Level) -> None:
+    def ask(self, level: ShutdownStage) -> None:
         """Request the shutdown stage `level`, unless a more urgent one was already requested. Any thread may call this."""
         if level > self.level:
             self.level = level
@@ -58,14 +61,14 @@ class Demands:
         with contextlib.suppress(OSError):  # A full pipe is already readable, and a closed pipe has no reader.
             os.write(self._writer, b"\0")
 
-    def settle(self) -> Level:
+    def settle(self) -> ShutdownStage:
         """Clear pending wake-ups from the pipe and return the requested shutdown stage."""
         with contextlib.suppress(OSError):
             while os.read(self._reader, 4096):
                 pass
         return self.level
 
-    def wait(self, seconds: float) -> Level:
+    def wait(self, seconds: float) -> ShutdownStage:
         """Wait up to `seconds` for a shutdown request or a wake-up, and return the requested shutdown stage."""
         with selectors.PollSelector() as selector:  # select() fails on descriptors above 1023.
             selector.register(self._reader, selectors.EVENT_READ)
@@ -81,16 +84,18 @@ class Demands:
         if threading.current_thread() is not threading.main_thread():
             return False
         for number in STOP_SIGNALS:
-            self._before[number] = signal.signal(number, self._told if supervised else self._counted)
+            self._previous_handlers[number] = signal.signal(
+                number, self._on_child_signal if supervised else self._on_supervisor_signal
+            )
         if not supervised:
             # Detect a child's exit by SIGCHLD. Its pipes may stay open in subprocesses that its jobs started.
-            self._before[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, self._woken)
+            self._previous_handlers[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, self._on_child_exit)
         return True
 
     def restore(self) -> None:
         """Restore the previous signal handlers."""
-        while self._before:
-            number, handler = self._before.popitem()
+        while self._previous_handlers:
+            number, handler = self._previous_handlers.popitem()
             signal.signal(number, handler if handler is not None else signal.SIG_DFL)
 
     def close(self) -> None:
@@ -99,13 +104,13 @@ class Demands:
         os.close(self._reader)
         os.close(self._writer)
 
-    def _counted(self, number: int, frame: FrameType | None) -> None:
-        self.ask(Level(min(self.level + 1, Level.KILL)))
+    def _on_supervisor_signal(self, number: int, frame: FrameType | None) -> None:
+        self.ask(ShutdownStage(min(self.level + 1, ShutdownStage.KILL)))
 
-    def _told(self, number: int, frame: FrameType | None) -> None:
-        self.ask(Level.NOW if number == signal.SIGQUIT else Level.DRAIN)
+    def _on_child_signal(self, number: int, frame: FrameType | None) -> None:
+        self.ask(ShutdownStage.NOW if number == signal.SIGQUIT else ShutdownStage.DRAIN)
 
-    def _woken(self, number: int, frame: FrameType | None) -> None:
+    def _on_child_exit(self, number: int, frame: FrameType | None) -> None:
         self.poke()
 
 

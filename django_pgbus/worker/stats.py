@@ -64,7 +64,7 @@ class WorkerStats:
 
     def serves(self, queue: str) -> bool:
         """Return whether the worker is configured to serve `queue`."""
-        capsules = _capsules(self.queues)
+        capsules = _parse_groups(self.queues)
         return capsules is None or any(capsule.serves(queue) for capsule in capsules)
 
 
@@ -79,7 +79,7 @@ def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
 
 
 @lru_cache(maxsize=256)
-def _capsules(queues: str) -> tuple[Capsule, ...] | None:
+def _parse_groups(queues: str) -> tuple[Capsule, ...] | None:
     if not queues:  # The worker only consumes streams.
         return ()
     try:

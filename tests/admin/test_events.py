@@ -678,7 +678,7 @@ def test_the_command_lists_removes_and_declares(capsys: pytest.CaptureFixture[st
     assert "not in this code" not in first
     assert second.split()[:3] == ["orders.*", rows.HANDLER, "@other"]
     assert called("--unbind", rows.GONE_HANDLER) == f"{rows.GONE_HANDLER} unbound from orders.#\n"
-    again = "It is in this code: the next worker that starts, and the next migrate, subscribe it again.\n"
+    again = "The handler is still in the code, so the next worker start or migrate will subscribe it again.\n"
     assert called("--unbind", rows.HANDLER, "--pattern", "orders.*") == f"{rows.HANDLER} unbound from orders.*\n{again}"
     assert called("--unbind", rows.HANDLER) == f"{rows.HANDLER} unbound from orders.#\n{again}"
     with pytest.raises(CommandError, match="is not subscribed"):

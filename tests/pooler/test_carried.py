@@ -120,7 +120,7 @@ def test_what_cannot_stand_in_a_transaction_goes_alone(own, lent):
 
 def test_a_server_itself_is_told_from_a_pooler(own):
     assert not pooler.is_pooled(own)
-    assert pooler.carrier_of(own) is None
+    assert pooler.pooler_wrapper(own) is None
 
 
 @pytest.mark.parametrize(
@@ -135,10 +135,10 @@ def test_a_server_itself_is_told_from_a_pooler(own):
 def test_who_takes_turns_with_others_is_found_out_though_others_interfere(monkeypatch, ours, theirs, shared):
     lent = {"ours": iter(ours), "theirs": iter(theirs)}
     monkeypatch.setattr(listen, "_backend", lambda session: next(lent[session]))
-    assert listen._take_turns("ours", "theirs") is shared
+    assert listen._is_transaction_pooled("ours", "theirs") is shared
 
 
 def test_a_pooler_that_lends_two_sessions_in_turn_is_found_out(monkeypatch):
     turns = itertools.cycle("AB")
     monkeypatch.setattr(listen, "_backend", lambda session: next(turns))
-    assert listen._take_turns("ours", "theirs")
+    assert listen._is_transaction_pooled("ours", "theirs")

@@ -261,13 +261,13 @@ def bad_key(value: Any) -> Any:
 # Module level: a task is found by its path.
 BAD = {
     "raises": (LookupError("no such order"), "could not be computed (LookupError)"),
-    "None": (None, "is a NoneType, not a text"),
+    "None": (None, "must be a string, got NoneType"),
     "empty": ("", "is empty"),
     "NUL": ("a\x00b", "contains a NUL byte"),
     "half a surrogate pair": ("a\ud800", "half of a surrogate pair"),
-    "int": (42, "is a int, not a text"),
-    "bytes": (b"a", "is a bytes, not a text"),
-    "list": (["a"], "is a list, not a text"),
+    "int": (42, "must be a string, got int"),
+    "bytes": (b"a", "must be a string, got bytes"),
+    "list": (["a"], "must be a string, got list"),
 }
 for _name, (_value, _) in BAD.items():
     _unique = ensures_uniqueness(key=bad_key(_value))

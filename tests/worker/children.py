@@ -14,7 +14,7 @@ from pathlib import Path
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.parent_watch import watch_supervisor
 from django_pgbus.worker.ipc.reports import Reports
-from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.shutdown import Demands, ShutdownStage
 
 RUNNING = ("state", {"state": "running"})
 ONE_OF_TWO_RUNS = [("claimed", {None: [(1, 3, False, None), (2, 1, True, None)]}), ("started", [1])]
@@ -32,27 +32,27 @@ def _begin(reports: Reports, *messages: tuple) -> Demands:
     return demands
 
 
-def _until(demands: Demands, level: Level) -> None:
+def _until(demands: Demands, level: ShutdownStage) -> None:
     while demands.wait(60) < level:
         pass
 
 
 def idle(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Drain when asked."""
-    _until(_begin(reports), Level.DRAIN)
+    _until(_begin(reports), ShutdownStage.DRAIN)
     return 0
 
 
 def busy(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Hold two jobs until told to stop at once, then leave with one of them still running."""
-    _until(_begin(reports, *ONE_OF_TWO_RUNS), Level.NOW)
+    _until(_begin(reports, *ONE_OF_TWO_RUNS), ShutdownStage.NOW)
     reports.send(("leaving", 64))
     os._exit(64)
 
 
 def busy_for_its_grace(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Hold two jobs for the whole grace, then leave with one of them still running."""
-    _until(_begin(reports, *ONE_OF_TWO_RUNS), Level.DRAIN)
+    _until(_begin(reports, *ONE_OF_TWO_RUNS), ShutdownStage.DRAIN)
     time.sleep(plan.grace)
     reports.send(("leaving", 64))
     os._exit(64)
@@ -141,7 +141,7 @@ def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, r
     thread.join()
     reports.send(("ended", [7]))
     reports.send(RUNNING)
-    _until(demands, Level.DRAIN)
+    _until(demands, ShutdownStage.DRAIN)
     return 0
 
 
@@ -150,7 +150,7 @@ def holds_the_gil_for_good(
 ) -> int:
     demands = _begin(reports, ("claimed", {None: [(7, 1, False, None)]}), ("started", [7]))
     threading.Thread(target=ctypes.PyDLL(None).sleep, args=[600]).start()
-    _until(demands, Level.KILL)
+    _until(demands, ShutdownStage.KILL)
     return 0
 
 
@@ -160,7 +160,7 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
     demands.install(supervised=True)
 
     def a_job_in_python(depth: int = 0) -> None:
-        while depth < 40 and demands.level < Level.DRAIN:
+        while depth < 40 and demands.level < ShutdownStage.DRAIN:
             a_job_in_python(depth + 1)
             if depth:
                 return
@@ -173,7 +173,7 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
         RUNNING,
     ):  # Only now may a test suspend it.
         reports.send(message)
-    _until(demands, Level.DRAIN)
+    _until(demands, ShutdownStage.DRAIN)
     reports.send(("ended", [7]))
     return 0
 
@@ -183,10 +183,10 @@ def stays_after_its_supervisor(
 ) -> int:
     """Write down that the supervisor has gone, and that it was noticed."""
     demands = _begin(reports)
-    watch_supervisor(lambda: demands.ask(Level.DRAIN))
+    watch_supervisor(lambda: demands.ask(ShutdownStage.DRAIN))
     place = Path(argument(plan))
     place.with_suffix(".pid").write_text(str(os.getpid()))
-    _until(demands, Level.DRAIN)
+    _until(demands, ShutdownStage.DRAIN)
     reports.send(RUNNING)  # Nobody reads it, which must not matter.
     place.write_text("drained")
     return 0

@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.shutdown import ShutdownStage
 from tests.worker.children import ONE_OF_TWO_RUNS, _begin, _until, argument
 
 USES_THE_TERMINAL = """
@@ -48,14 +48,14 @@ def _start_programs(plan):
 def holds_jobs_with_programs(plan, worker, supervisor, reports, name):
     demands = _begin(reports, *ONE_OF_TWO_RUNS)
     _start_programs(plan)
-    _until(demands, Level.NOW)
+    _until(demands, ShutdownStage.NOW)
     os._exit(64)
 
 
 def has_finished_jobs_with_programs(plan, worker, supervisor, reports, name):
     demands = _begin(reports)
     _start_programs(plan)
-    _until(demands, Level.DRAIN)
+    _until(demands, ShutdownStage.DRAIN)
     return 0
 
 
@@ -78,5 +78,5 @@ def looks_around(plan, worker, supervisor, reports, name):
     demands = _begin(reports)
     with ThreadPoolExecutor() as pool:
         _write(plan, pool.submit(_job_that_looks_around).result())
-    _until(demands, Level.DRAIN)
+    _until(demands, ShutdownStage.DRAIN)
     return 0

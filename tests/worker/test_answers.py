@@ -15,8 +15,8 @@ from django_pgbus import task
 from django_pgbus.postgres import is_connection_loss, stall_detection
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.worker.loops import connected, listener
-from django_pgbus.worker.supervisor.exit_codes import Ending
-from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
+from django_pgbus.worker.supervisor.exit_codes import ExitReason
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests.line import COMMITTED
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
@@ -37,7 +37,7 @@ def proxy(monkeypatch):
     """Send the connections that are opened from now on through a proxy, with a short patience."""
     connection.ensure_connection()
     proxy = Proxy(connection.connection.info.host, connection.connection.info.port)
-    real_params, real_init = type(connections["default"]).get_connection_params, stall_detection.AnswerWatch.__init__
+    real_params, real_init = type(connections["default"]).get_connection_params, stall_detection.StallDetector.__init__
 
     def params(self):
         found = real_params(self)
@@ -51,7 +51,7 @@ def proxy(monkeypatch):
         real_init(self, session, params, 0.3 if params else 30.0)
 
     monkeypatch.setattr(type(connections["default"]), "get_connection_params", params)
-    monkeypatch.setattr(stall_detection.AnswerWatch, "__init__", init)
+    monkeypatch.setattr(stall_detection.StallDetector, "__init__", init)
     yield proxy
     proxy.close()
 
@@ -84,7 +84,7 @@ def test_a_statement_that_waits_for_a_lock_is_left_alone(proxy, own):
         holder.sql("SELECT pg_advisory_lock(2302)")
 
         def release_after_many_rounds():
-            until(lambda: len(proxy.links) > stall_detection.UNCONFIRMED_ROUNDS + 1)
+            until(lambda: len(proxy.links) > stall_detection.MAX_FAILED_CHECKS + 1)
             holder.sql("SELECT pg_advisory_unlock(2302)")
 
         releaser = threading.Thread(target=release_after_many_rounds)
@@ -140,8 +140,8 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
             proxy.links[0].drops_requests = True
             super().release_ranges(worker, stopped=stopped)
 
-    repairs = Repairs(SilentAtFirst(), lambda: None)
-    repairs.submit(repair := Repair(ending=Ending.DIED, worker=uuid.uuid4(), held=[]))
+    repairs = RepairLoop(SilentAtFirst(), lambda: None)
+    repairs.submit(repair := Repair(ending=ExitReason.DIED, worker=uuid.uuid4(), held=[]))
     repairs.start()
     try:
         until(lambda: repairs.idle)

@@ -18,7 +18,7 @@ from django.test import override_settings
 
 from django_pgbus import conf, signals
 from django_pgbus.worker import autoreload, migration_wait, run
-from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.shutdown import Demands, ShutdownStage
 from tests.sessions import execute, until
 
 RUN_WORKER = "django_pgbus.management.commands.runworker"
@@ -209,7 +209,7 @@ def missing(monkeypatch, *answers):
         return answer
 
     monkeypatch.setattr(migration_wait, "missing_migrations", look)
-    monkeypatch.setattr(migration_wait, "LOOK_EVERY", 0.01)
+    monkeypatch.setattr(migration_wait, "POLL_SECONDS", 0.01)
 
 
 def test_migrations_are_waited_for_and_said_once(monkeypatch, wishes, said):
@@ -238,8 +238,8 @@ def test_a_database_that_is_not_there_yet_is_waited_for(monkeypatch, wishes, sai
 
 def test_a_stop_is_obeyed_while_migrations_are_waited_for(monkeypatch, wishes, said):
     missing(monkeypatch, ["pgbus.0001_initial"])
-    monkeypatch.setattr(migration_wait, "LOOK_EVERY", 60)
-    signals.migrations_awaited.connect(stop := lambda **kwargs: wishes.ask(Level.DRAIN))
+    monkeypatch.setattr(migration_wait, "POLL_SECONDS", 60)
+    signals.migrations_awaited.connect(stop := lambda **kwargs: wishes.ask(ShutdownStage.DRAIN))
     began = time.monotonic()
     assert migration_wait.wait_for_migrations(wishes) == []
     assert time.monotonic() - began < 10

@@ -18,8 +18,8 @@ from django_pgbus.worker.loops import counting
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.counting import Counter, verdict_of
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
-from django_pgbus.worker.supervisor.exit_codes import Ending
-from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
+from django_pgbus.worker.supervisor.exit_codes import ExitReason
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests import eventful, jobs
 from tests.insights.rows import NUMBERS, a_delivery
 from tests.line import COMMITTED, claim, claim_one, hand_back, put
@@ -114,11 +114,13 @@ def test_a_worker_that_stops_has_written_all():
 def test_a_job_whose_hard_timeout_ended_its_process_counts_too():
     (id,) = put()
     delivery = claim_one()
-    repairs = Repairs(DatabaseRepairs(), lambda: None)
+    repairs = RepairLoop(DatabaseRepairs(), lambda: None)
     repairs.start()
     for _ in range(2):  # The second finds it settled.
         held = [Holding(id, delivery.delivery, True, False)]
-        repairs.submit(Repair(ending=Ending.TIMED_OUT, worker=uuid.uuid4(), held=held, timed_out=TimedOut(id, 1, 12.5)))
+        repairs.submit(
+            Repair(ending=ExitReason.TIMED_OUT, worker=uuid.uuid4(), held=held, timed_out=TimedOut(id, 1, 12.5))
+        )
     until(lambda: repairs.idle)
     repairs.finish(10)
     found = overall(HOUR)

@@ -6,8 +6,8 @@ import pytest
 from django.db import DataError, connection
 
 from django_pgbus.postgres import Statement
-from django_pgbus.postgres.cursors import FEW_ROWS, KeptCursors
-from django_pgbus.postgres.statement import LONGEST_CACHED
+from django_pgbus.postgres.cursors import MAX_CACHED_ROWS, CursorCache
+from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS
 from tests.architecture.statements import all_statements
 from tests.line import COMMITTED
 
@@ -20,7 +20,7 @@ UP_TO = Statement(sql="SELECT number FROM generate_series(1, %(last)s::int) AS n
 def used(monkeypatch):
     """Yield the cursor of each statement."""
     connection.ensure_connection()
-    monkeypatch.setattr(connection, "pgbus_cursors", KeptCursors(connection), raising=False)
+    monkeypatch.setattr(connection, "pgbus_cursors", CursorCache(connection), raising=False)
     cursors = []
     with connection.execute_wrapper(lambda run, *args: cursors.append(args[-1]["cursor"]) or run(*args)):
         yield cursors
@@ -35,7 +35,7 @@ def test_a_statement_has_one_cursor_whatever_it_is_given(used):
 
 
 def test_a_long_answer_is_not_held_on_to(used):
-    UP_TO.tuples(last=FEW_ROWS + 1)
+    UP_TO.tuples(last=MAX_CACHED_ROWS + 1)
     assert used[0].closed
     assert UP_TO.count(last=1) == 1
 
@@ -54,7 +54,7 @@ def test_a_cursor_does_not_outlive_its_session(used):
 
 
 def test_the_driver_can_remember_every_statement():
-    assert [name for name, statement in all_statements() if len(statement.sent.encode()) > LONGEST_CACHED] == []
+    assert [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS] == []
 
 
 def test_no_literal_spans_the_lines_of_a_statement_that_is_sent_without_indentation():

@@ -6,38 +6,42 @@ import signal
 
 import pytest
 
-from django_pgbus.worker.shutdown import Level
-from django_pgbus.worker.supervisor.exit_codes import Ending, ending
+from django_pgbus.worker.shutdown import ShutdownStage
+from django_pgbus.worker.supervisor.exit_codes import ExitReason, exit_reason
 
-UNASKED = {"asked": Level.RUN, "killed": False, "leaving": None, "holds": False, "timed_out": False}
+UNASKED = {"asked": ShutdownStage.RUN, "killed": False, "leaving": None, "holds": False, "timed_out": False}
 
 
 @pytest.mark.parametrize(
     ("code", "known", "why"),
     [
-        (0, {}, Ending.DONE),
-        (0, {"asked": Level.DRAIN}, Ending.DONE),
-        (0, {"holds": True}, Ending.DIED),  # a job called os._exit(0)
-        (0, {"holds": True, "asked": Level.DRAIN}, Ending.DIED),
-        (66, {}, Ending.RECYCLED),
-        (66, {"holds": True}, Ending.DIED),
-        (1, {"leaving": 1}, Ending.DONE),  # a burst with failures
-        (1, {}, Ending.DIED),  # an exception on the way up
-        (64, {"asked": Level.DRAIN, "holds": True}, Ending.STOPPED),
-        (64, {"leaving": 64, "holds": True}, Ending.STOPPED),  # somebody signalled the child itself
-        (64, {"holds": True}, Ending.DIED),  # a job called os._exit(64)
-        (65, {"holds": True, "timed_out": True}, Ending.TIMED_OUT),
-        (65, {"holds": True, "timed_out": True, "asked": Level.DRAIN}, Ending.TIMED_OUT),
-        (65, {"holds": True}, Ending.DIED),
-        (-signal.SIGKILL, {"holds": True}, Ending.DIED),
-        (-signal.SIGKILL, {"holds": True, "asked": Level.DRAIN}, Ending.DIED),  # out of memory while draining
-        (-signal.SIGKILL, {"holds": True, "asked": Level.KILL, "killed": True}, Ending.STOPPED),
-        (-signal.SIGTERM, {"asked": Level.DRAIN}, Ending.STOPPED),  # before it could take the signal over
-        (-signal.SIGTERM, {}, Ending.DIED),
-        (-signal.SIGQUIT, {"asked": Level.NOW, "holds": True}, Ending.STOPPED),
-        (-signal.SIGSEGV, {"asked": Level.DRAIN, "holds": True}, Ending.DIED),
-        (3, {}, Ending.DIED),
+        (0, {}, ExitReason.DONE),
+        (0, {"asked": ShutdownStage.DRAIN}, ExitReason.DONE),
+        (0, {"holds": True}, ExitReason.DIED),  # a job called os._exit(0)
+        (0, {"holds": True, "asked": ShutdownStage.DRAIN}, ExitReason.DIED),
+        (66, {}, ExitReason.RECYCLED),
+        (66, {"holds": True}, ExitReason.DIED),
+        (1, {"leaving": 1}, ExitReason.DONE),  # a burst with failures
+        (1, {}, ExitReason.DIED),  # an exception on the way up
+        (64, {"asked": ShutdownStage.DRAIN, "holds": True}, ExitReason.STOPPED),
+        (64, {"leaving": 64, "holds": True}, ExitReason.STOPPED),  # somebody signalled the child itself
+        (64, {"holds": True}, ExitReason.DIED),  # a job called os._exit(64)
+        (65, {"holds": True, "timed_out": True}, ExitReason.TIMED_OUT),
+        (65, {"holds": True, "timed_out": True, "asked": ShutdownStage.DRAIN}, ExitReason.TIMED_OUT),
+        (65, {"holds": True}, ExitReason.DIED),
+        (-signal.SIGKILL, {"holds": True}, ExitReason.DIED),
+        (
+            -signal.SIGKILL,
+            {"holds": True, "asked": ShutdownStage.DRAIN},
+            ExitReason.DIED,
+        ),  # out of memory while draining
+        (-signal.SIGKILL, {"holds": True, "asked": ShutdownStage.KILL, "killed": True}, ExitReason.STOPPED),
+        (-signal.SIGTERM, {"asked": ShutdownStage.DRAIN}, ExitReason.STOPPED),  # before it could take the signal over
+        (-signal.SIGTERM, {}, ExitReason.DIED),
+        (-signal.SIGQUIT, {"asked": ShutdownStage.NOW, "holds": True}, ExitReason.STOPPED),
+        (-signal.SIGSEGV, {"asked": ShutdownStage.DRAIN, "holds": True}, ExitReason.DIED),
+        (3, {}, ExitReason.DIED),
     ],
 )
 def test_the_reason_of_an_end(code, known, why):
-    assert ending(code, **{**UNASKED, **known}) is why
+    assert exit_reason(code, **{**UNASKED, **known}) is why

@@ -10,11 +10,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.shutdown import ShutdownStage
 from django_pgbus.worker.supervisor.child_state import Ledger
-from django_pgbus.worker.supervisor.http_health import TURN_TAKES, HealthServer, Status
+from django_pgbus.worker.supervisor.http_health import MAX_ITERATION_SECONDS, HealthServer, SupervisorStatus
 
-FINE = Status(not_live=[], not_ready=[], processes=[])
+FINE = SupervisorStatus(not_live=[], not_ready=[], processes=[])
 
 
 @pytest.fixture
@@ -52,8 +52,8 @@ def slot(state=None, *, stalled=False, failures=0, heard=0.0):
     return SimpleNamespace(name="w", child=child, failures=failures, watchdog=SimpleNamespace(stalled=stalled))
 
 
-def status(*slots, level=Level.RUN, turned=0.0, lost=0):
-    return Status.of(slots, level=level, turned=time.monotonic() - turned, lost=lost)
+def status(*slots, level=ShutdownStage.RUN, turned=0.0, lost=0):
+    return SupervisorStatus.of(slots, level=level, turned=time.monotonic() - turned, lost=lost)
 
 
 def test_a_worker_that_works_is_live_and_ready(serve):
@@ -74,11 +74,11 @@ def test_a_worker_that_works_is_live_and_ready(serve):
         (lambda: status(slot({"state": "starting"})), "w: starting"),
         (lambda: status(slot({"state": "draining"})), "w: draining"),
         (lambda: status(slot({"state": "running", "database": False})), "w: database away"),
-        (lambda: status(slot({"state": "running"}, stalled=True, heard=33)), "w: no beat for 33 s"),
-        (lambda: status(slot(failures=3)), "w: ended 3 times in a row, starts again"),
+        (lambda: status(slot({"state": "running"}, stalled=True, heard=33)), "w: no heartbeat for 33 s"),
+        (lambda: status(slot(failures=3)), "w: exited 3 times in a row, restarting"),
         (lambda: status(slot()), "w: not running"),
-        (lambda: status(slot({"state": "running"}), level=Level.DRAIN), "stopping"),
-        (lambda: status(slot({"state": "running"}), lost=5), "5 jobs of ended processes wait for the database"),
+        (lambda: status(slot({"state": "running"}), level=ShutdownStage.DRAIN), "stopping"),
+        (lambda: status(slot({"state": "running"}), lost=5), "5 jobs of exited processes are waiting to be requeued"),
     ],
 )
 def test_a_worker_that_is_not_ready_says_why_and_stays_live(serve, against, reason):
@@ -90,10 +90,10 @@ def test_a_worker_that_is_not_ready_says_why_and_stays_live(serve, against, reas
 
 
 def test_a_supervisor_that_hangs_is_not_live(serve):
-    server = serve(lambda: status(slot({"state": "running"}), turned=TURN_TAKES + 1))
+    server = serve(lambda: status(slot({"state": "running"}), turned=MAX_ITERATION_SECONDS + 1))
 
     code, body, _ = ask(server, "/live")
-    assert (code, json.loads(body)["reasons"]) == (503, ["no turn for 31 s"])
+    assert (code, json.loads(body)["reasons"]) == (503, ["main loop has not run for 31 s"])
     assert ask(server, "/ready")[0] == 503
 
 

@@ -258,7 +258,7 @@ def test_sizes_are_read(text, size):
         (options.seconds, "inf", "finite"),
         (options.seconds, "-1", "not negative"),
         (options.seconds, "soon", "no number of seconds"),
-        (options.some_seconds, "0", "above 0"),
+        (options.positive_seconds, "0", "above 0"),
         (options.count, "0", "from 1 on"),
         (options.count, "1.5", "no whole number"),
         (options.address, "99999", "no port"),

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.shutdown import ShutdownStage
 from tests.processes.harness import ROOT, alive
 
 from .test_supervisor import Recorder, _light_children, eventually, running  # noqa: F401
@@ -77,7 +77,7 @@ def test_all_programs_are_gone_before_the_jobs_are_requeued(place, end):
         if end == "killed":
             os.kill(found(place)["worker"], signal.SIGKILL)
         else:
-            run.stop(Level.NOW)
+            run.stop(ShutdownStage.NOW)
         eventually(lambda: run.recorder.calls)
 
     assert run.recorder.calls[0] == []

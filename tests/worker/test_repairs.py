@@ -14,8 +14,8 @@ from django_pgbus.queues import sweeps
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
-from django_pgbus.worker.supervisor.exit_codes import Ending
-from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairs
+from django_pgbus.worker.supervisor.exit_codes import ExitReason
+from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests.constrained import enqueue, one, parked
 from tests.jobs import noop
 from tests.races.guards import patch_lifecycle
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.django_db(transaction=True)
 
 @pytest.fixture
 def repairs():
-    repairs = Repairs(DatabaseRepairs(), lambda: None)
+    repairs = RepairLoop(DatabaseRepairs(), lambda: None)
     repairs.start()
     yield repairs
     repairs.finish(10)
@@ -58,7 +58,7 @@ def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_att
 
     make(
         repairs,
-        Ending.DIED,
+        ExitReason.DIED,
         [
             Holding(started.id, 1, True, False),
             Holding(buffered.id, 1, False, False),
@@ -77,13 +77,13 @@ def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_att
 def test_jobs_of_a_stopped_process_go_back_without_an_attempt(repairs):
     job = leased()
 
-    make(repairs, Ending.STOPPED, [Holding(job.id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [Holding(job.id, 1, True, False)])
 
     job.refresh_from_db()
     assert (job.suspect, job.attempts, job.leased_until, job.delivery) == (False, 0, None, 2)
 
 
-@pytest.mark.parametrize("ending", [Ending.DIED, Ending.TIMED_OUT])
+@pytest.mark.parametrize("ending", [ExitReason.DIED, ExitReason.TIMED_OUT])
 def test_what_a_process_had_claimed_and_told_nobody_of_goes_back_too(repairs, ending):
     worker = uuid.uuid4()
     unreported, of_another = leased(worker=worker), leased()
@@ -103,7 +103,7 @@ def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
 
     make(
         repairs,
-        Ending.TIMED_OUT,
+        ExitReason.TIMED_OUT,
         [Holding(stuck.id, 1, True, False), Holding(other.id, 1, True, False)],
         timed_out=TimedOut(stuck.id, 5, 7.0),
     )
@@ -116,7 +116,7 @@ def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
 
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_between_repairs_no_connection_is_held(repairs):
-    make(repairs, Ending.STOPPED, [Holding(leased().id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [Holding(leased().id, 1, True, False)])
     deadline = time.monotonic() + 10
     while True:
         with connection.cursor() as cursor:
@@ -129,13 +129,13 @@ def test_between_repairs_no_connection_is_held(repairs):
 
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_a_connection_that_was_cut_is_opened_anew(repairs):
-    make(repairs, Ending.STOPPED, [Holding(leased().id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [Holding(leased().id, 1, True, False)])
     job = leased()
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbus supervisor'"
         )
-    make(repairs, Ending.STOPPED, [Holding(job.id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [Holding(job.id, 1, True, False)])
     job.refresh_from_db()
     assert job.leased_until is None
 
@@ -146,12 +146,12 @@ def test_who_waits_for_what_a_dead_process_freed_is_let_in_at_once(repairs, monk
     id = enqueue(one, "a")
     monkeypatch.undo()
     assert parked() == [id]
-    make(repairs, Ending.DIED, [])
+    make(repairs, ExitReason.DIED, [])
     assert parked() == []
 
 
 def test_a_dead_dispatcher_makes_way_at_once(repairs):
     dead, other = uuid.uuid4(), uuid.uuid4()
     worker_sql.RUN_FOR_OFFICE.rows(office="dispatcher", worker=dead, term="1 hour")
-    make(repairs, Ending.DIED, [], worker=dead)
+    make(repairs, ExitReason.DIED, [], worker=dead)
     assert worker_sql.RUN_FOR_OFFICE.rows(office="dispatcher", worker=other, term="1 hour")

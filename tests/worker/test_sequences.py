@@ -58,7 +58,7 @@ def test_no_number_repeats_beside_other_sessions(numbers):
 
 
 def test_a_large_gap_is_closed_in_steps_while_another_session_may_set_the_sequence(numbers, monkeypatch):
-    monkeypatch.setattr(one_sequence, "MOST_STEPS", 10)
+    monkeypatch.setattr(one_sequence, "MAX_STEPS", 10)
     with sessions() as other:
         other.open()
         other.do(advance, "numbers", 100)

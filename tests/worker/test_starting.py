@@ -18,10 +18,10 @@ from django.test import override_settings
 from django_pgbus import signals
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.worker import django_setup, migration_wait, options, run, under_test
-from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.shutdown import Demands, ShutdownStage
 from django_pgbus.worker.supervisor import start_failures
 from django_pgbus.worker.supervisor.child_state import Ledger
-from django_pgbus.worker.supervisor.http_health import HealthServer, Status
+from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
 from tests.line import COMMITTED
 from tests.sessions import execute
 from tests.worker.test_health import FINE, slot
@@ -29,7 +29,7 @@ from tests.worker.test_health import FINE, slot
 
 @pytest.fixture
 def wishes(monkeypatch):
-    monkeypatch.setattr(migration_wait, "LOOK_EVERY", 0.01)
+    monkeypatch.setattr(migration_wait, "POLL_SECONDS", 0.01)
     demands = Demands()
     yield demands
     demands.close()
@@ -70,7 +70,7 @@ def test_a_refused_login_is_not_waited_for(monkeypatch, wishes, key):
         wrong.setitem(connection.settings_dict, key, "pgbus_nobody")
         with pytest.raises(run.CannotStart, match="pgbus_nobody"):
             run._await_database(wishes)
-    assert len(looks) == migration_wait.MOST_REFUSALS
+    assert len(looks) == migration_wait.MAX_REJECTED_LOGINS
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def ledger(*, started=False, error=None, away=False):
 
 
 def ends_until_given_up(*ledgers):
-    watch = start_failures.Starts(lambda: None)
+    watch = start_failures.StartFailures(lambda: None)
     for count, books in enumerate(ledgers, 1):
         watch.ended("w", books, 1, [])
         if watch.failure:
@@ -122,7 +122,7 @@ def ends_until_given_up(*ledgers):
 
 
 def test_when_failed_starts_end_the_worker():
-    most, broken, healthy = start_failures.MOST_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
+    most, broken, healthy = start_failures.MAX_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
     assert ends_until_given_up(broken) == 1
     assert ends_until_given_up(*[ledger()] * most) == most
     assert ends_until_given_up(healthy, *[broken] * most) == most + 1
@@ -182,9 +182,9 @@ def test_waiting_works_on_descriptors_above_1023(many_open_files):
     demands, listener = Demands(), Listener()
     try:
         listener.open()
-        demands.ask(Level.DRAIN)
+        demands.ask(ShutdownStage.DRAIN)
         assert listener.wait(60, demands.fileno()) == []
-        assert demands.wait(60) == Level.DRAIN
+        assert demands.wait(60) == ShutdownStage.DRAIN
     finally:
         listener.close()
         demands.close()
@@ -230,7 +230,7 @@ def test_an_ipv6_address_without_a_port_is_refused(text):
 
 
 def test_a_process_with_a_stuck_loop_is_not_ready():
-    status = Status.of(
-        [slot({"state": "running", "troubles": ["stuck"]})], level=Level.RUN, turned=float("inf"), lost=0
+    status = SupervisorStatus.of(
+        [slot({"state": "running", "troubles": ["stuck"]})], level=ShutdownStage.RUN, turned=float("inf"), lost=0
     )
     assert (len(status.not_ready), status.not_live) == (1, [])

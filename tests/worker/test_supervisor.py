@@ -18,7 +18,7 @@ from django.db import OperationalError
 
 from django_pgbus import signals
 from django_pgbus.worker.config import Capsule, WorkerPlan
-from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.shutdown import Demands, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
@@ -73,7 +73,7 @@ class Recorder:
     def release_ranges(self, worker, *, stopped):
         pass
 
-    def look_in_its_place(self, worker): ...
+    def unregister_and_promote(self, worker): ...
 
     def hand_back_unreported(self, worker):
         pass
@@ -117,7 +117,7 @@ class Running:
         """Return the first child, once it works."""
         return eventually(lambda: next((c for c in self.children if c.ledger.phase == phase), None))
 
-    def stop(self, level=Level.DRAIN):
+    def stop(self, level=ShutdownStage.DRAIN):
         self.wishes.ask(level)
         return self.wait()
 
@@ -136,7 +136,7 @@ def running(main, **given):
     try:
         yield run
     finally:
-        run.wishes.ask(Level.KILL)
+        run.wishes.ask(ShutdownStage.KILL)
         run.thread.join(20)
         for hook, receiver in hooks.items():
             hook.disconnect(receiver)
@@ -172,16 +172,16 @@ def test_what_was_left_after_the_grace_is_handed_back_once_the_process_is_gone()
 def test_the_second_demand_stops_at_once():
     with running("busy", grace=600.0) as run:
         eventually(lambda: run.child().ledger.running == [1])
-        run.wishes.ask(Level.DRAIN)
-        eventually(lambda: run.supervisor.level == Level.DRAIN)
-        assert run.stop(Level.NOW) == 0
+        run.wishes.ask(ShutdownStage.DRAIN)
+        eventually(lambda: run.supervisor.level == ShutdownStage.DRAIN)
+        assert run.stop(ShutdownStage.NOW) == 0
 
     assert [end["ending"] for end in run.ends] == ["stopped"]
     assert run.recorder.calls == [("hand_back", HELD)]
 
 
 def test_a_process_that_obeys_nothing_is_killed_but_not_before_its_grace_and_a_margin(monkeypatch, tmp_path):
-    monkeypatch.setattr(supervisor_module, "MARGIN", 0.3)
+    monkeypatch.setattr(supervisor_module, "SHUTDOWN_MARGIN_SECONDS", 0.3)
     with running("deaf", argument=str(tmp_path / "deaf"), grace=0.7) as run:
         run.child()
         began = time.monotonic()
@@ -196,7 +196,7 @@ def test_a_process_that_obeys_nothing_is_killed_but_not_before_its_grace_and_a_m
 def test_the_third_demand_kills(tmp_path):
     with running("deaf", argument=str(tmp_path / "deaf"), grace=600.0) as run:
         run.child()
-        assert run.stop(Level.KILL) == 0
+        assert run.stop(ShutdownStage.KILL) == 0
 
     assert run.recorder.calls == [("hand_back", HELD)]
 
@@ -205,7 +205,7 @@ def test_the_third_demand_kills(tmp_path):
 def test_a_job_that_calls_exit_keeps_its_attempt_whatever_the_code(code):
     with running("ends_with", argument=code) as run:
         eventually(lambda: len(run.starts) >= 2)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
 
     assert run.ends[0]["ending"] == "died"
     assert run.recorder.calls[0] == ("reap", HELD)
@@ -219,7 +219,7 @@ def test_a_process_that_dies_is_reaped_at_once_and_replaced(main, kill):
             os.kill(run.child().pid, kill)
         eventually(lambda: len(run.starts) >= 2)
         assert run.recorder.calls[0] == ("reap", HELD)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
 
     assert run.ends[0]["ending"] == "died"
     assert run.ends[0]["restart"] > 0
@@ -229,7 +229,7 @@ def test_a_process_that_dies_is_reaped_at_once_and_replaced(main, kill):
 def test_a_hard_timeout_fails_its_job_and_hands_the_others_back():
     with running("times_out") as run:
         eventually(lambda: len(run.starts) >= 2)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
 
     assert run.recorder.calls[:2] == [
         ("fail_timed_out", HELD[0], TimedOut(1, 2, 7.5)),
@@ -241,7 +241,7 @@ def test_a_hard_timeout_fails_its_job_and_hands_the_others_back():
 def test_a_recycled_process_is_replaced_without_delay():
     with running("returns", argument="66") as run:
         eventually(lambda: len(run.starts) >= 3)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
 
     assert {end["restart"] for end in run.ends[:2]} == {0.0}
     assert run.recorder.calls == []
@@ -256,7 +256,7 @@ def test_a_replacement_declares_only_what_no_process_has_declared_yet(main, told
     path = tmp_path / "told"
     with running(main, argument=str(path)) as run:
         eventually(lambda: len(run.ends) >= 3)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
 
     assert path.read_text().split()[:3] == told
 
@@ -265,7 +265,7 @@ def test_what_one_process_has_declared_no_other_declares_again(tmp_path):
     path = tmp_path / "told"
     with running("declares", argument=str(path), processes=2) as run:
         eventually(lambda: len(run.ends) >= 4)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
 
     assert path.read_text().split().count("True") <= 2
 
@@ -298,13 +298,13 @@ def test_a_database_that_is_away_is_tried_again_until_it_is_back():
         os.kill(run.child().pid, signal.SIGKILL)
         eventually(lambda: len(run.starts) == 2)  # It is replaced all the same.
         eventually(lambda: recorder.calls)
-        run.stop(Level.NOW)
+        run.stop(ShutdownStage.NOW)
 
     assert recorder.calls[0] == ("reap", HELD)
 
 
 def test_a_stop_does_not_wait_for_a_database_that_does_not_come_back(monkeypatch):
-    monkeypatch.setattr(supervisor_module, "REPAIR_TIME", 0.5)
+    monkeypatch.setattr(supervisor_module, "FINAL_REPAIR_SECONDS", 0.5)
     given_up = []
 
     def receiver(**said):
@@ -320,7 +320,7 @@ def test_a_stop_does_not_wait_for_a_database_that_does_not_come_back(monkeypatch
 
 
 def test_a_repair_that_fails_for_another_reason_is_given_up_and_blocks_no_other(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.supervisor.recovery.LONGEST_BACKOFF", 0.01)
+    monkeypatch.setattr("django_pgbus.worker.supervisor.recovery.MAX_BACKOFF_SECONDS", 0.01)
     given_up = []
 
     def receiver(**said):
@@ -334,7 +334,7 @@ def test_a_repair_that_fails_for_another_reason_is_given_up_and_blocks_no_other(
         eventually(lambda: given_up)
         recorder.broken = False
         eventually(lambda: len(run.starts) == 2 and run.child().ledger.running == [1])
-        assert run.stop(Level.NOW) == 0
+        assert run.stop(ShutdownStage.NOW) == 0
     signals.repair_failed.disconnect(receiver)
 
     assert given_up == [2]
@@ -349,7 +349,7 @@ def test_a_burst_ends_when_its_processes_do_and_says_whether_runs_failed(answer,
 
 
 def test_a_burst_that_cannot_start_gives_up(monkeypatch):
-    monkeypatch.setattr(supervisor_module, "BURST_STARTS", 2)
+    monkeypatch.setattr(supervisor_module, "MAX_BURST_FAILURES", 2)
     with running("cannot_start", burst=True) as run:
         assert run.wait() == 1
     assert len(run.starts) == 2
@@ -358,7 +358,7 @@ def test_a_burst_that_cannot_start_gives_up(monkeypatch):
 def test_a_burst_goes_on_after_a_process_that_died():
     with running("ends_with", argument="9", burst=True) as run:
         eventually(lambda: len(run.starts) >= 2)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
     assert run.code == 1
     assert run.recorder.calls[0] == ("reap", HELD)
 
@@ -366,7 +366,7 @@ def test_a_burst_goes_on_after_a_process_that_died():
 def test_reports_of_many_jobs_are_followed_up_to_the_last():
     with running("talks_much") as run:
         eventually(lambda: run.ends)
-        run.stop(Level.KILL)
+        run.stop(ShutdownStage.KILL)
     assert run.ends[0]["held"] == 1
     assert run.recorder.calls[0] == ("reap", [Holding(99_999, 1, True, False)])
 
@@ -391,7 +391,7 @@ def test_a_silent_process_is_named_with_what_runs_in_it_and_lives():
     with running("silent", lease=1.0, beat=0.3) as run:
         child = run.child()
         demanded = []
-        child.demand_stacks = lambda: demanded.append(True)
+        child.force_stack_dump = lambda: demanded.append(True)
         eventually(lambda: run.stalls)
         assert child.ended() is None
         assert run.stop() == 0

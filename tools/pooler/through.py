@@ -96,7 +96,7 @@ def test_a_worker_leaves_nothing_behind_on_the_sessions_of_the_pool():
 
 @pytest.mark.skipif(LISTEN != "none", reason="its own sessions go past the pooler")
 def test_it_would_leave_its_settings_behind_if_they_did_not_travel(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.own_connection.carrier_of", lambda connection: None)
+    monkeypatch.setattr("django_pgbus.postgres.own_connection.pooler_wrapper", lambda connection: None)
     monkeypatch.setattr("django_pgbus.worker.loops.connected.prepare_statements", lambda connection: None)
     work_through_it()
     found = traces()
@@ -172,7 +172,7 @@ def test_what_arrives_on_the_session_that_sent_it_is_no_proof(monkeypatch):
     with closing(Listener()) as listener:
         listener.open()
         listener._listen()
-        assert any(listener._hears(listener._session)[0] for _ in range(servers()))  # they take turns
+        assert any(listener._test_notification_from(listener._session)[0] for _ in range(servers()))  # they take turns
         assert listener.hears_itself() == (False, [])
         for _ in range(servers()):
             listener._session.execute("UNLISTEN *")

@@ -14,9 +14,9 @@ class Command(BaseCommand):
     """List, remove or store event subscriptions."""
 
     help = (
-        "Lists which handlers are subscribed to which topics: pattern, handler, queue, when a worker or `migrate` last "
-        "declared it, whether it is idempotent, and whether this code does not have it. With --unbind it removes "
-        "subscriptions, with --declare it writes those of this code."
+        "Lists the event subscriptions in the database: topic pattern, handler, queue, and when a worker or "
+        "`migrate` last declared each one. Marks handlers that are idempotent or missing from the code. Use "
+        "--unbind to remove subscriptions, or --declare to store those defined in the code."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -26,12 +26,13 @@ class Command(BaseCommand):
         one.add_argument(
             "--unbind",
             metavar="HANDLER",
-            help="Remove the subscriptions of this handler (`shop.handlers.audit`). What was published before still comes "
-            "to it, and a worker whose code has it subscribes it again when it starts.",
+            help="Remove the subscriptions of this handler, such as `shop.handlers.audit`. Events that were already "
+            "published are still delivered. If the handler is still in the code, the next worker to start "
+            "subscribes it again.",
         )
-        one.add_argument("--declare", action="store_true", help="Write the subscriptions of this code.")
-        add("--pattern", help="With --unbind: only the subscription to this pattern.")
-        add("--database", help="Alias of the pgbus tables, if not that of the settings.")
+        one.add_argument("--declare", action="store_true", help="Store the subscriptions defined in the code.")
+        add("--pattern", help="With --unbind, remove only the subscription to this topic pattern.")
+        add("--database", help="Alias of the database with the pgbus tables. Overrides the settings.")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run the action that the options select. Raise CommandError if --unbind matches no subscription."""
@@ -58,7 +59,7 @@ class Command(BaseCommand):
             self.stdout.write(f"{handler} unbound from {found}")
         if handler not in subscriptions.unknown([handler]):
             self.stdout.write(
-                "It is in this code: the next worker that starts, and the next migrate, subscribe it again."
+                "The handler is still in the code, so the next worker start or migrate will subscribe it again."
             )
 
     def _list(self) -> None:

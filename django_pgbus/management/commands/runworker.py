@@ -21,9 +21,10 @@ class Command(BaseCommand):
     """Build a `WorkerPlan` from the command-line options and run the worker."""
 
     help = (
-        "Runs tasks and handlers of events and streams until it is stopped. The first SIGTERM or Ctrl-C lets what runs "
-        "finish within the grace, the second stops them at once and hands them back. Exit codes: 0 stopped, or a burst "
-        "has nothing left to do; 1 a burst had failing tasks, or the worker could not start."
+        "Runs tasks, event handlers and stream handlers until stopped. The first SIGTERM or Ctrl-C lets running "
+        "jobs finish within the grace period. The second interrupts them and requeues them. Exits with 0 after a "
+        "normal stop, and with 1 if the worker could not start, jobs failed during --burst, or jobs could not be "
+        "requeued."
     )
 
     from_command_line = False
@@ -41,55 +42,84 @@ class Command(BaseCommand):
             "--queues",
             "--queue-name",
             metavar="QUEUES",
-            help='Queues and threads: "default,mail: 10; critical: 5" are two groups with threads of their own. '
-            "`mail_*` is every queue of that prefix, `*` every queue of tasks, `@*` every queue of events, `!name` leaves "
-            "one out.",
+            help='Queues to serve, in groups that each have their own threads. "default,mail: 10; critical: 5" gives '
+            "10 threads to default and mail, and 5 to critical. `mail_*` matches a prefix, `*` all task queues "
+            "and `@*` all event queues. `!name` excludes a queue.",
         )
         add(
             "--events",
             action="store_true",
-            help="Work on events, in a group of its own: all that is done unless --queues names queues too.",
+            help="Run event handlers in a separate queue group. Tasks then run only if --queues is also given.",
         )
         add(
             "--streams",
             metavar="GROUPS",
-            help="Follow streams, and nothing else unless --queues or --events is given too. Comma separated groups: "
-            "ledger/totals, ledger (all its groups), `*`. If left out, all are followed, or none if --queues or --events is "
-            "given.",
+            help="Comma-separated consumer groups to run: ledger/totals (one group), ledger (all groups of that "
+            "stream) or `*`. Tasks and event handlers then run only if --queues or --events is also given. "
+            "Defaults to all groups, or to none if --queues or --events is given.",
         )
-        add("--exclude-queues", metavar="QUEUES", help="Comma separated queues to leave out of every group.")
-        add("--threads", type=types.count, help="Threads of a group of queues that names no number.")
-        add("--processes", type=types.count, help="Worker processes.")
+        add("--exclude-queues", metavar="QUEUES", help="Comma-separated queues to exclude from every queue group.")
+        add("--threads", type=types.count, help="Number of threads for each queue group that does not specify one.")
+        add("--processes", type=types.count, help="Number of worker processes.")
         add(
             "--burst",
             "--batch",
             action="store_true",
-            help="End when the queues are empty and the followed groups have caught up.",
+            help="Exit when the queues are empty and the consumer groups have caught up.",
         )
         add(
             "--reload",
             action=BooleanOptionalAction,
             default=False,
-            help="Start anew when code changes; for development, off unless given, under DEBUG too. Not graceful.",
+            help="Restart when code changes. For development only, because running jobs may be cut off. Off by "
+            "default, even with DEBUG.",
         )
-        add("--max-jobs", "--max-tasks", metavar="N", type=types.count, help="Replace a process after N tasks.")
+        add(
+            "--max-jobs",
+            "--max-tasks",
+            metavar="N",
+            type=types.count,
+            help="Replace a worker process after it has run N jobs.",
+        )
         add(
             "--max-memory",
             metavar="SIZE",
             type=types.size,
-            help="Replace a process that uses this much memory, 512M or 2G.",
+            help="Replace a worker process once it uses this much memory, such as 512M or 2G.",
         )
-        add("--max-age", metavar="SECONDS", type=types.some_seconds, help="Replace a process of this age.")
-        add("--database", help="Alias of the pgbus tables to work on, if not that of the settings.")
-        add("--interval", metavar="SECONDS", type=types.some_seconds, help="Longest wait between two looks.")
-        add("--grace", metavar="SECONDS", type=types.seconds, help="How long running tasks may finish when stopping.")
+        add(
+            "--max-age",
+            metavar="SECONDS",
+            type=types.positive_seconds,
+            help="Replace a worker process after this many seconds.",
+        )
+        add("--database", help="Alias of the database with the pgbus tables. Overrides the settings.")
+        add(
+            "--interval",
+            metavar="SECONDS",
+            type=types.positive_seconds,
+            help="Maximum time between two polls for new work.",
+        )
+        add(
+            "--grace",
+            metavar="SECONDS",
+            type=types.seconds,
+            help="How long running jobs may take to finish during shutdown.",
+        )
         add(
             "--health-port",
             metavar="PORT",
             type=types.address,
-            help="Answer GET /live and /ready on this port, of every address or of the one in 127.0.0.1:8001 or [::1]:8001.",
+            help="Serve GET /live and /ready on this port, on all interfaces. To use one interface, give an address "
+            "such as 127.0.0.1:8001 or [::1]:8001.",
         )
-        add("--worker-id", "--name", metavar="NAME", type=types.name, help="Name on the Workers page; the host's.")
+        add(
+            "--worker-id",
+            "--name",
+            metavar="NAME",
+            type=types.name,
+            help="Name shown on the admin's Workers page. Defaults to the host name.",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Run the worker, and raise SystemExit if its exit code is not 0."""

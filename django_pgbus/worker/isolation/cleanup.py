@@ -24,7 +24,7 @@ from django_pgbus.tasks.execution.scope import here
 from django_pgbus.worker.isolation import helper_threads, interception
 
 
-class _Mine(threading.local):
+class _ThreadConnections(threading.local):
     """A cache of this thread's connections, including unopened ones. Asking Django can take longer than a short job."""
 
     def __init__(self) -> None:
@@ -44,14 +44,14 @@ class _Mine(threading.local):
                 self.found[alias] = connections[alias]
 
 
-_mine: Final = _Mine()
+_thread_connections: Final = _ThreadConnections()
 
 
 def _note_connected(*, connection: Any, **kwargs: Any) -> None:
     """Update the cache if user code has replaced an entry of `connections`. Ignore connections that are not in it."""
     with contextlib.suppress(Exception):
         if connections[connection.alias] is connection:
-            _mine.found[connection.alias] = connection
+            _thread_connections.found[connection.alias] = connection
 
 
 connection_created.connect(_note_connected, dispatch_uid="pgbus.hygiene")
@@ -97,40 +97,40 @@ def tidy(*, idle: bool, in_use: bool = False) -> None:
     """
     _end_job(idle=idle)
     if idle:
-        _mine.find()
-    for connection in list(_mine.found.values()):
+        _thread_connections.find()
+    for connection in list(_thread_connections.found.values()):
         if connection.queries_log:
             connection.queries_log.clear()
         if hasattr(connection, "set_schema_to_public"):
             _reset_tenant(connection)
         if connection.connection is None and not connection.in_atomic_block:
             continue
-        if is_left_open(connection) or (not idle and _was_ended(connection)) or not _reset_session(connection):
+        if is_left_open(connection) or (not idle and _closed_by_server(connection)) or not _reset_session(connection):
             abandon(connection)
-            _mine.find()
+            _thread_connections.find()
         elif in_use:
             _close_if_broken(connection)
         elif connection.connection is not None:
             _refresh(connection, idle=idle)
-    if idle and helper_threads.drop_stand_ins():
-        _mine.find()
+    if idle and helper_threads.drop_unpooled_connections():
+        _thread_connections.find()
 
 
 def tidy_after_call() -> None:
     """Clean up between two calls of a stream handler, which may share a transaction that has to stay open."""
     _end_job(idle=False)
-    for connection in list(_mine.found.values()):
+    for connection in list(_thread_connections.found.values()):
         if hasattr(connection, "set_schema_to_public"):
             _reset_tenant(connection)
         if not connection.in_atomic_block and not _reset_session(connection):
             abandon(connection)
-            _mine.find()
+            _thread_connections.find()
 
 
 def find_connections() -> list[Any]:
     """Look up this thread's connections again, after some may have been replaced, and return them."""
-    _mine.find()
-    return list(_mine.found.values())
+    _thread_connections.find()
+    return list(_thread_connections.found.values())
 
 
 def _end_job(*, idle: bool) -> None:
@@ -152,7 +152,7 @@ def _forget_running_loop() -> None:
     """Unset a loop that a job left running, as Playwright's sync API does. Django refuses queries in such a thread."""
     asyncio._set_running_loop(None)
     # While the loop was set, Django gave the job separate connections. Queue those to be closed.
-    seen = list(_mine.found.values())
+    seen = list(_thread_connections.found.values())
     for connection in set(seen) - set(find_connections()):
         helper_threads.retired.append(connection)
 
@@ -176,7 +176,7 @@ def _reset_session(connection: Any) -> bool:
     return not state.changed
 
 
-def _was_ended(connection: Any) -> bool:
+def _closed_by_server(connection: Any) -> bool:
     """Return whether the server has closed the connection. An idle session's socket becomes readable when that happens."""
     if connection.connection is None or connection.vendor != "postgresql":
         return False

@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 
 @dataclass(slots=True)
-class Helper:
+class HelperThread:
     """A helper thread that has opened connections."""
 
     # Held during each executor call. None for a plain thread, which may use its connections at any time.
@@ -41,10 +41,10 @@ class _Executing(threading.local):
     def __init__(self) -> None:
         self.in_use = threading.Lock()
         self.in_call = False
-        self.tidies_itself = False
+        self.cleans_itself = False
 
 
-helpers: Final[dict[threading.Thread, Helper]] = {}
+helpers: Final[dict[threading.Thread, HelperThread]] = {}
 retired: Final[deque[Any]] = deque()  # connections that no thread can reach any more, to be closed
 
 _executing: Final = _Executing()
@@ -62,14 +62,14 @@ def note_connected(connection: Any, scope: Scope) -> None:
         if not scope.closed:
             scope.connections.append(connection)
         return
-    if _executing.tidies_itself or connections[connection.alias] is not connection:
+    if _executing.cleans_itself or connections[connection.alias] is not connection:
         return
     with _lock:
-        new = Helper(_executing.in_use if _executing.in_call else None, scope)
+        new = HelperThread(_executing.in_use if _executing.in_call else None, scope)
         helpers.setdefault(threading.current_thread(), new).connections.add(connection)
 
 
-def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, tidies_itself: bool) -> T:
+def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, cleans_itself: bool) -> T:
     """
     Run a call that a job has submitted to an executor, in the executor's thread.
 
@@ -80,7 +80,7 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, tidies_it
         raise CancelledError("The job that submitted this call was stopped.")
     thread = threading.current_thread()
     with _executing.in_use:
-        _executing.in_call, _executing.tidies_itself = True, tidies_itself
+        _executing.in_call, _executing.cleans_itself = True, cleans_itself
         if helper := helpers.get(thread):
             helper.scope = scope
         with _lock:
@@ -144,7 +144,7 @@ def _set_aside(scope: Scope, thread: threading.Thread, displaced: dict[str, Any]
             _leave_tenant(scope, connection, tenants.get(alias))
         if alias in displaced or cleanup.is_changed(connection) or cleanup.is_left_open(connection):
             own[alias] = connection
-            connections[alias] = displaced.get(alias) or _stand_in(alias)
+            connections[alias] = displaced.get(alias) or _unpooled_connection(alias)
     if own:
         with _lock:
             if helper := helpers.get(thread):
@@ -154,7 +154,7 @@ def _set_aside(scope: Scope, thread: threading.Thread, displaced: dict[str, Any]
             release(scope)
 
 
-def _stand_in(alias: str) -> Any:
+def _unpooled_connection(alias: str) -> Any:
     """
     Return a new connection that bypasses Django's pool.
 
@@ -169,13 +169,13 @@ def _stand_in(alias: str) -> Any:
     return connection
 
 
-def drop_stand_ins() -> bool:
+def drop_unpooled_connections() -> bool:
     """
     Close this thread's unpooled substitute connections, so that it uses Django's pool again.
 
     Return whether it had any.
     """
-    if not _executing.tidies_itself:
+    if not _executing.cleans_itself:
         return False
     stand_ins = [each for each in connections.all(initialized_only=True) if hasattr(each, "pgbus_stand_in")]
     for connection in stand_ins:
@@ -218,7 +218,7 @@ def sweep(*, idle: bool) -> None:
             cleanup.close(connection)
 
 
-def _refresh(thread: threading.Thread, helper: Helper, *, idle: bool) -> None:
+def _refresh(thread: threading.Thread, helper: HelperThread, *, idle: bool) -> None:
     for connection in helper.connections:
         if state := state_of(connection.connection):
             state.close_cursors()

@@ -66,7 +66,7 @@ def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
     setattr(owner, name, wrapper)
 
 
-def _refuse_if_outlived(scope: Scope) -> None:
+def _raise_if_job_stopped(scope: Scope) -> None:
     """Raise CancelledError in an executor call whose job was stopped, so that the call cannot overlap the job's retry."""
     if scope.finished and here.before_stop:
         raise CancelledError("The job that submitted this call was stopped.")
@@ -76,7 +76,7 @@ def _refuse_if_outlived(scope: Scope) -> None:
 
 
 def _start_program(scope: Scope, original: Any, popen: Any, /, *args: Any, **kwargs: Any) -> None:
-    _refuse_if_outlived(scope)
+    _raise_if_job_stopped(scope)
     if len(args) < 11 and (scope.stopped or not scope.closed):  # `env` is Popen's eleventh parameter.
         kwargs["env"] = programs.marked_environment(kwargs.get("env"), scope.mark())
     try:
@@ -87,7 +87,7 @@ def _start_program(scope: Scope, original: Any, popen: Any, /, *args: Any, **kwa
 
 
 def _start_process(scope: Scope, original: Any, process: Any, /) -> None:
-    _refuse_if_outlived(scope)
+    _raise_if_job_stopped(scope)
     original(process)
     scope.add_program(process.pid)
 
@@ -167,7 +167,7 @@ def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args:
             scope,
             call,
             before_stop=not scope.stopped,
-            tidies_itself=executor is SyncToAsync.single_thread_executor,
+            cleans_itself=executor is SyncToAsync.single_thread_executor,
         )
     # Submit outside the job's scope: an executor thread that starts now will also serve other jobs.
     return outside_job(partial(original, executor, call))
@@ -182,7 +182,7 @@ def _connected(*, connection: Any, **kwargs: Any) -> None:
     if not here.runs_jobs:
         helper_threads.note_connected(connection, scope)
     if _track(connection):
-        cancelling.end_with_client(connection.connection)
+        cancelling.abort_on_disconnect(connection.connection)
 
 
 def _with_tracked_sessions(call: Callable[[], Any]) -> Any:
@@ -216,10 +216,10 @@ def _wait(scope: Scope, original: Any, session: Any, /, *args: Any, **kwargs: An
 
 
 def _execute(scope: Scope, original: Any, cursor: Any, /, query: Any, *args: Any, **kwargs: Any) -> Any:
-    _refuse_if_outlived(scope)
+    _raise_if_job_stopped(scope)
     session = cursor.connection
     state = state_of(session)
-    if state and not state.changed and state.is_change(_text(query, session)) and _is_the_jobs(scope):
+    if state and not state.changed and state.is_change(_text(query, session)) and _belongs_to_job(scope):
         mark_changed(session)
     return original(cursor, query, *args, **kwargs)
 
@@ -240,7 +240,7 @@ def _text(query: Any, session: Any) -> str:
     return "%s".join(getattr(query, "strings", ()))  # a template string
 
 
-def _is_the_jobs(scope: Scope) -> bool:
+def _belongs_to_job(scope: Scope) -> bool:
     """
     Return whether the current statement belongs to the job.
 

@@ -27,17 +27,17 @@ from django_pgbus.worker.ipc.reports import ReportReader, Reports
 from django_pgbus.worker.ipc.scoreboard import Board, places_for
 from django_pgbus.worker.ipc.vitals import Vitals
 from django_pgbus.worker.isolation import inheritance
-from django_pgbus.worker.shutdown import STOP_SIGNALS, Level
+from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownStage
 from django_pgbus.worker.supervisor import process_group
 from django_pgbus.worker.supervisor.child_state import Holding, Ledger
 from django_pgbus.worker.supervisor.start_failures import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
-TELL_STACKS: Final = signal.SIGUSR2
-PROBE: Final = signal.SIGURG  # ignored by default; see `lease_renewal.py`
+DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2
+PROBE_SIGNAL: Final = signal.SIGURG  # ignored by default; see `lease_renewal.py`
 ASK_FOR_STACKS: Final = b"?"
-LAST_BREATH: Final = 10.0  # time allowed for atexit hooks and leftover threads
-MOST_STACKS: Final = 1 << 16
+EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
+MAX_STACKS_BYTES: Final = 1 << 16
 
 # Never fork: the child would inherit the locks and connections of the supervisor's threads.
 _spawn = multiprocessing.get_context("spawn")
@@ -51,13 +51,13 @@ class Child:
         self.id = uuid.uuid4()
         self.name = name
         self.ledger = Ledger()
-        self.asked = Level.RUN
+        self.asked = ShutdownStage.RUN
         self.killed = False
         self.began = time.monotonic()
         self.heard = self.began  # when the process last reported its state
         self.beaten = self.began  # when the last heartbeat that reached the database was reported
         self.stacks = bytearray()
-        self.sentinel_spoke = False
+        self.sentinel_fired = False
         reader, writer = _spawn.Pipe(duplex=False)
         stacks, stacks_of_child = _spawn.Pipe(duplex=True)
         self._stacks = stacks
@@ -92,7 +92,7 @@ class Child:
 
     def watched(self, *, reports: bool) -> list[int]:
         """Return the file descriptors that signal the process's exit, a stack dump or, if `reports` is true, a report."""
-        watched = [] if self.sentinel_spoke else [self.process.sentinel]
+        watched = [] if self.sentinel_fired else [self.process.sentinel]
         if not self._stacks.closed:
             watched.append(self._stacks.fileno())
         if reports and not self.reader.ended:
@@ -103,9 +103,9 @@ class Child:
         """Read from the process's file descriptors that are in `ready`. Return whether its report pipe was one of them."""
         if self.process.sentinel in ready:
             # The sentinel stays readable, even if a live child closed it, so stop watching it.
-            self.sentinel_spoke = True
+            self.sentinel_fired = True
         if not self._stacks.closed and self._stacks.fileno() in ready:
-            self._hear_stacks()
+            self._read_stacks()
         if self.reader.fileno() not in ready:
             return False
         states = self.ledger.states
@@ -117,13 +117,17 @@ class Child:
                 self.beaten = self.heard
         return True
 
-    def ask(self, level: Level) -> None:
+    def ask(self, level: ShutdownStage) -> None:
         """Send the process the signal for a shutdown stage, unless that stage or a later one was already requested."""
         if level <= self.asked:
             return
         self.asked = level
-        self.killed |= level == Level.KILL
-        number = {Level.DRAIN: signal.SIGTERM, Level.NOW: signal.SIGQUIT, Level.KILL: signal.SIGKILL}[level]
+        self.killed |= level == ShutdownStage.KILL
+        number = {
+            ShutdownStage.DRAIN: signal.SIGTERM,
+            ShutdownStage.NOW: signal.SIGQUIT,
+            ShutdownStage.KILL: signal.SIGKILL,
+        }[level]
         self._signal(number)
 
     def kill_for_timeout(self) -> None:
@@ -142,7 +146,7 @@ class Child:
         The process echoes it unless it is frozen, and also answers it if it can run Python code.
         """
         self.has_echoed()
-        self._signal(PROBE)
+        self._signal(PROBE_SIGNAL)
 
     def has_echoed(self) -> bool:
         """Return whether the process has received a signal since the last call."""
@@ -157,7 +161,7 @@ class Child:
         with contextlib.suppress(OSError):
             os.write(self._stacks.fileno(), ASK_FOR_STACKS)
 
-    def demand_stacks(self) -> None:
+    def force_stack_dump(self) -> None:
         """
         Make the process dump its stack traces from a signal handler, which works even while a C call holds the GIL.
 
@@ -165,7 +169,7 @@ class Child:
         crash.
         """
         if not self.is_suspended:
-            self._signal(TELL_STACKS)
+            self._signal(DUMP_STACKS_SIGNAL)
 
     @property
     def is_suspended(self) -> bool:
@@ -205,16 +209,16 @@ class Child:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, number)
 
-    def _hear_stacks(self) -> None:
+    def _read_stacks(self) -> None:
         try:
-            chunk = os.read(self._stacks.fileno(), MOST_STACKS)
+            chunk = os.read(self._stacks.fileno(), MAX_STACKS_BYTES)
         except BlockingIOError:
             return
         except ConnectionResetError:  # The process exited without reading the request for its stacks.
             chunk = b""
         if not chunk:
             self._stacks.close()
-        elif len(self.stacks) < MOST_STACKS:
+        elif len(self.stacks) < MAX_STACKS_BYTES:
             self.stacks += chunk
 
 
@@ -242,14 +246,14 @@ def run(
         os.set_inheritable(ours.fileno(), False)
     write_whole_lines()
     faulthandler.enable()
-    faulthandler.register(TELL_STACKS, file=stacks, all_threads=True)
-    threading.Thread(target=_tell_stacks, args=[stacks], name="stacks", daemon=True).start()
+    faulthandler.register(DUMP_STACKS_SIGNAL, file=stacks, all_threads=True)
+    threading.Thread(target=_serve_stack_dumps, args=[stacks], name="stacks", daemon=True).start()
     pipe = Reports(reports, board, vitals)
     pipe.send(("state", {"state": "starting"}))
     with reporting_errors(pipe):
         set_up(plan.project)
         inheritance.adopt_start_method(start_method)
-        inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE), TELL_STACKS)
+        inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
         _answer_probes(vitals, echoes)
         proxy_renewals.series = vitals.renewals
         proxy_renewals.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
@@ -266,11 +270,11 @@ def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
     """Install the probe signal's handlers, by which the supervisor distinguishes a busy process from a frozen one."""
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
-    signal.signal(PROBE, lambda number, frame: vitals.answer())
-    signal.siginterrupt(PROBE, False)
+    signal.signal(PROBE_SIGNAL, lambda number, frame: vitals.answer())
+    signal.siginterrupt(PROBE_SIGNAL, False)
 
 
-def _tell_stacks(stacks: Connection) -> None:
+def _serve_stack_dumps(stacks: Connection) -> None:
     """Dump all stack traces on each request from the supervisor. Holding the GIL keeps the frames stable meanwhile."""
     with contextlib.suppress(OSError):
         while os.read(stacks.fileno(), 1):
@@ -278,8 +282,8 @@ def _tell_stacks(stacks: Connection) -> None:
 
 
 def leave(code: int) -> None:
-    """Exit with `code`. If the normal shutdown takes longer than `LAST_BREATH`, force the exit."""
-    timer = threading.Timer(LAST_BREATH, exit_now, [code])
+    """Exit with `code`. If the normal shutdown takes longer than `EXIT_TIMEOUT_SECONDS`, force the exit."""
+    timer = threading.Timer(EXIT_TIMEOUT_SECONDS, exit_now, [code])
     timer.daemon = True
     timer.start()
     sys.exit(code)

@@ -11,7 +11,7 @@ import signal
 from enum import StrEnum
 from typing import Final
 
-from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.shutdown import ShutdownStage
 
 DONE: Final = 0  # drained, or a --burst worker found its queues empty
 SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but some jobs had failed
@@ -20,7 +20,7 @@ HARD_TIMEOUT: Final = 65
 RECYCLE: Final = 66
 
 
-class Ending(StrEnum):
+class ExitReason(StrEnum):
     """Why a worker process exited. This decides what happens to its jobs and when the process is replaced."""
 
     DONE = "done"  # finished normally and holds no jobs
@@ -30,7 +30,9 @@ class Ending(StrEnum):
     DIED = "died"  # crashed; started jobs count an attempt, and its jobs become suspects
 
 
-def ending(code: int, *, asked: Level, killed: bool, leaving: int | None, holds: bool, timed_out: bool) -> Ending:
+def exit_reason(
+    code: int, *, asked: ShutdownStage, killed: bool, leaving: int | None, holds: bool, timed_out: bool
+) -> ExitReason:
     """
     Return why a worker process exited.
 
@@ -42,19 +44,19 @@ def ending(code: int, *, asked: Level, killed: bool, leaving: int | None, holds:
     timed_out: the process or the supervisor found a run that exceeded its hard timeout.
     """
     ours = {
-        -signal.SIGTERM: asked >= Level.DRAIN,  # It arrived before the child had installed its handler.
-        -signal.SIGQUIT: asked >= Level.NOW,
+        -signal.SIGTERM: asked >= ShutdownStage.DRAIN,  # It arrived before the child had installed its handler.
+        -signal.SIGQUIT: asked >= ShutdownStage.NOW,
         -signal.SIGKILL: killed and not timed_out,
-        HELD_AT_STOP: asked >= Level.DRAIN or leaving == HELD_AT_STOP,
+        HELD_AT_STOP: asked >= ShutdownStage.DRAIN or leaving == HELD_AT_STOP,
     }
     if ours.get(code):
-        return Ending.STOPPED
+        return ExitReason.STOPPED
     if code in {HARD_TIMEOUT, -signal.SIGKILL} and timed_out:
-        return Ending.TIMED_OUT
+        return ExitReason.TIMED_OUT
     if holds:
-        return Ending.DIED
+        return ExitReason.DIED
     if code == RECYCLE:
-        return Ending.RECYCLED
+        return ExitReason.RECYCLED
     if code == DONE or (code == SOME_FAILED and leaving == SOME_FAILED):
-        return Ending.DONE
-    return Ending.DIED
+        return ExitReason.DONE
+    return ExitReason.DIED

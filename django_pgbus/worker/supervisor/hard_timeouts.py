@@ -19,51 +19,51 @@ from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import TimedOut
 
 # A run must be overdue in two consecutive checks, which gives its own process time to act first.
-LOOK_EVERY: Final = 1.0
-STACKS_TAKE: Final = 0.2
+CHECK_INTERVAL_SECONDS: Final = 1.0
+STACK_DUMP_SECONDS: Final = 0.2
 # Limit on the extra time for a run that waits for the GIL. The run itself may have started the thread that holds it.
-LONGEST_REPRIEVE: Final = 600.0
-WAKEUPS_OF_A_WAITER: Final = 10  # between two checks, for a thread to count as waiting for the GIL
-CPU_PER_WAKEUP: Final = 0.001  # for a thread to count as waiting for the GIL
+MAX_GIL_WAIT_SECONDS: Final = 600.0
+MIN_WAKEUPS: Final = 10  # between two checks, for a thread to count as waiting for the GIL
+MAX_CPU_SECONDS_PER_WAKEUP: Final = 0.001  # for a thread to count as waiting for the GIL
 
 
-class Usage(NamedTuple):
+class ThreadUsage(NamedTuple):
     """A thread's CPU time in seconds and its number of wake-ups."""
 
     cpu: float = 0.0
     wakeups: int = 0
 
-    def since(self, earlier: Usage) -> Usage:
+    def since(self, earlier: ThreadUsage) -> ThreadUsage:
         """Return the usage since the `earlier` sample."""
-        return Usage(self.cpu - earlier.cpu, self.wakeups - earlier.wakeups)
+        return ThreadUsage(self.cpu - earlier.cpu, self.wakeups - earlier.wakeups)
 
     @property
     def waits_for_gil(self) -> bool:
         """Return whether this is the usage of a thread that waits for the GIL."""
-        return self.wakeups >= WAKEUPS_OF_A_WAITER and self.cpu <= self.wakeups * CPU_PER_WAKEUP
+        return self.wakeups >= MIN_WAKEUPS and self.cpu <= self.wakeups * MAX_CPU_SECONDS_PER_WAKEUP
 
 
-class Overruns:
+class HardTimeoutMonitor:
     """Watches one worker process for runs that exceed their hard timeout."""
 
     def __init__(self, child: Child) -> None:
         self._child = child
         self._next = 0.0
-        self._seen: dict[Limit, Usage] = {}
+        self._seen: dict[Limit, ThreadUsage] = {}
         self._stuck: Limit | None = None
 
     def look(self, now: float) -> float:
         """Kill the process if one of its runs is stuck. Return the time of the next check."""
         if now < self._next:
             return self._next
-        self._next = now + LOOK_EVERY
+        self._next = now + CHECK_INTERVAL_SECONDS
         stuck, self._stuck = self._stuck, None
         if stuck is not None and stuck in self._child.vitals.overdue(now):
             self._kill(stuck, now)
         elif (stuck := self._find_stuck(now)) is not None:
-            self._stuck, self._next = stuck, now + STACKS_TAKE
+            self._stuck, self._next = stuck, now + STACK_DUMP_SECONDS
             self._child.stacks.clear()
-            self._child.demand_stacks()
+            self._child.force_stack_dump()
         return self._next
 
     def _find_stuck(self, now: float) -> Limit | None:
@@ -79,7 +79,7 @@ class Overruns:
         stuck = [
             limit
             for limit, usage in used.items()
-            if not (has_other_work and usage.waits_for_gil and now < limit.due_at + LONGEST_REPRIEVE)
+            if not (has_other_work and usage.waits_for_gil and now < limit.due_at + MAX_GIL_WAIT_SECONDS)
         ]
         return max(stuck, key=lambda limit: (not used[limit].waits_for_gil, used[limit].cpu), default=None)
 
@@ -98,12 +98,14 @@ class Overruns:
         )
 
 
-def usage_of(pid: int, thread: int) -> Usage:
+def usage_of(pid: int, thread: int) -> ThreadUsage:
     """Return the CPU time and voluntary context switches of a thread, or zeros if /proc does not provide them."""
     folder = Path(f"/proc/{pid}/task/{thread}")
     try:
         fields = (folder / "stat").read_bytes().rpartition(b")")[2].split()
         switches = re.search(rb"^voluntary_ctxt_switches:\s*(\d+)", (folder / "status").read_bytes(), re.MULTILINE)
     except OSError:
-        return Usage()
-    return Usage((int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), int(switches[1]) if switches else 0)
+        return ThreadUsage()
+    return ThreadUsage(
+        (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), int(switches[1]) if switches else 0
+    )

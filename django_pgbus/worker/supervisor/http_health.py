@@ -23,11 +23,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socketserver import TCPServer
 from typing import Any, Final, Protocol
 
-from django_pgbus.worker.shutdown import Level
+from django_pgbus.worker.shutdown import ShutdownStage
 
-EVERYWHERE: Final = ""
-TURN_TAKES: Final = 30.0  # The supervisor counts as hung if its main loop has not run for this long.
-CLIENT_TAKES: Final = 5.0
+ALL_INTERFACES: Final = ""
+MAX_ITERATION_SECONDS: Final = 30.0  # The supervisor counts as hung if its main loop has not run for this long.
+CLIENT_TIMEOUT_SECONDS: Final = 5.0
 
 
 class _Slot(Protocol):
@@ -42,7 +42,7 @@ class _Slot(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Status:
+class SupervisorStatus:
     """The reasons why the worker is not live or not ready (empty if it is), and the details of each process."""
 
     not_live: list[str]
@@ -50,36 +50,36 @@ class Status:
     processes: list[dict[str, Any]]
 
     @classmethod
-    def of(cls, slots: Iterable[_Slot], *, level: Level, turned: float, lost: int) -> Status:
+    def of(cls, slots: Iterable[_Slot], *, level: ShutdownStage, turned: float, lost: int) -> SupervisorStatus:
         """
         Build the status. `turned` is the monotonic time of the main loop's last iteration.
 
         `lost` is the number of jobs of exited processes that have not been requeued yet.
         """
         now = time.monotonic()
-        not_live = [f"no turn for {now - turned:.0f} s"] if now - turned > TURN_TAKES else []
+        not_live = [f"main loop has not run for {now - turned:.0f} s"] if now - turned > MAX_ITERATION_SECONDS else []
         processes = [_process(slot, now) for slot in slots]
         reasons = [f"{process['name']}: {reason}" for process in processes if (reason := process["reason"])]
-        if level > Level.RUN:
+        if level > ShutdownStage.RUN:
             reasons.append("stopping")
         if lost:
-            reasons.append(f"{lost} jobs of ended processes wait for the database")
+            reasons.append(f"{lost} jobs of exited processes are waiting to be requeued")
         return cls(not_live=not_live, not_ready=not_live + reasons, processes=processes)
 
 
 def _process(slot: _Slot, now: float) -> dict[str, Any]:
     child, watchdog = slot.child, slot.watchdog
     if child is None:
-        reason = f"ended {slot.failures} times in a row, starts again" if slot.failures else "not running"
+        reason = f"exited {slot.failures} times in a row, restarting" if slot.failures else "not running"
         return {"name": slot.name, "pid": None, "state": "down", "reason": reason}
-    told = child.ledger.state
+    reported = child.ledger.state
     state = child.ledger.phase
     if watchdog is not None and watchdog.stalled:
-        reason = f"no beat for {now - child.heard:.0f} s"
-    elif told.get("database") is False:
+        reason = f"no heartbeat for {now - child.heard:.0f} s"
+    elif reported.get("database") is False:
         reason = "database away"
-    elif state == "running" and told.get("troubles"):
-        reason = ", ".join(told["troubles"])
+    elif state == "running" and reported.get("troubles"):
+        reason = ", ".join(reported["troubles"])
     else:
         reason = "" if state == "running" else state
     return {
@@ -87,9 +87,9 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
         "pid": child.pid,
         "state": state,
         "reason": reason,
-        "running": told.get("running", 0),
+        "running": reported.get("running", 0),
         "done": child.ledger.done,
-        "listening": told.get("listening"),
+        "listening": reported.get("listening"),
         "beat_age": round(now - child.heard, 1),
     }
 
@@ -97,9 +97,9 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
 class HealthServer:
     """An HTTP server that answers health probes in background threads."""
 
-    def __init__(self, address: tuple[str, int], look: Callable[[], Status]) -> None:
+    def __init__(self, address: tuple[str, int], get_status: Callable[[], SupervisorStatus]) -> None:
         """Bind to `address`. Raise OSError if the port is in use."""
-        self._server = _Server(address, _handler(look))
+        self._server = _Server(address, _handler(get_status))
         self.port: int = self._server.server_address[1]
         self._thread = threading.Thread(target=self._server.serve_forever, name="pgbus-health", daemon=True)
 
@@ -120,7 +120,7 @@ class _Server(ThreadingHTTPServer):
 
     def __init__(self, address: tuple[str, int], handler: type[BaseHTTPRequestHandler]) -> None:
         host, port = address
-        if host == EVERYWHERE and socket.has_dualstack_ipv6():
+        if host == ALL_INTERFACES and socket.has_dualstack_ipv6():
             host = "::"
         if ":" in host:
             self.address_family = socket.AF_INET6
@@ -137,14 +137,14 @@ class _Server(ThreadingHTTPServer):
         """Ignore request errors, such as a client that has disconnected."""
 
 
-def _handler(look: Callable[[], Status]) -> type[BaseHTTPRequestHandler]:
+def _handler(get_status: Callable[[], SupervisorStatus]) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
-        timeout = CLIENT_TAKES
+        timeout = CLIENT_TIMEOUT_SECONDS
         server_version = "pgbus"
         sys_version = ""
 
         def do_GET(self) -> None:
-            status = look()
+            status = get_status()
             path = self.path.partition("?")[0].rstrip("/")
             reasons = {"/live": status.not_live, "/ready": status.not_ready}.get(path)
             if reasons is None:

@@ -29,8 +29,8 @@ from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import Holding
 
-LATE: Final = 1.25  # A heartbeat counts as late after this many heartbeat intervals.
-SHORTEST_PROBE: Final = 0.1
+LATE_AFTER_INTERVALS: Final = 1.25  # A heartbeat counts as late after this many heartbeat intervals.
+MIN_PROBE_SECONDS: Final = 0.1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,14 +51,14 @@ class Prober:
         self._child = child
         self._beat = beat
         self._renew = renew
-        self._takes = max(SHORTEST_PROBE, beat / 20)
+        self._probe_seconds = max(MIN_PROBE_SECONDS, beat / 20)
         self._probed_at: float | None = None
         self._next = 0.0
 
     def look(self, now: float) -> float:
         """Send a probe if the heartbeat is late, or evaluate the previous probe. Return the time of the next check."""
         child = self._child
-        if now < (late_at := child.beaten + LATE * self._beat):
+        if now < (late_at := child.beaten + LATE_AFTER_INTERVALS * self._beat):
             self._probed_at = None
             return late_at
         if now < self._next:
@@ -66,10 +66,10 @@ class Prober:
         self._next = now + self._beat / 4
         if self._probed_at is None:
             if len(child.ledger) or child.ledger.ranges:
-                self._probed_at, self._next = now, now + self._takes
+                self._probed_at, self._next = now, now + self._probe_seconds
                 child.probe()
         elif not child.has_echoed():
-            self._next = now + self._takes
+            self._next = now + self._probe_seconds
         else:
             if child.vitals.answered_at < self._probed_at and not child.is_suspended:
                 ranges = [held for group in child.ledger.ranges.values() for held in group]
@@ -80,7 +80,7 @@ class Prober:
         return self._next
 
 
-class StandIn(ConnectedLoop):
+class LeaseRenewer(ConnectedLoop):
     """A supervisor thread that renews leases for busy worker processes. It is connected only while it is needed."""
 
     part: ClassVar[str] = "supervisor"

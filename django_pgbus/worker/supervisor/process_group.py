@@ -22,7 +22,9 @@ from pathlib import Path
 from typing import Final
 
 RLIMIT_LOCKS: Final = 10  # The resource module has no name for it.
-EXIT_WAIT: Final = 1.0  # seconds; a killed program that takes longer is stuck in the kernel and runs no more code
+EXIT_WAIT_SECONDS: Final = (
+    1.0  # seconds; a killed program that takes longer is stuck in the kernel and runs no more code
+)
 ORDERLY: Final = "orderly"
 GUARD: Final = """exec 3<&0; (trap '' HUP INT QUIT TERM; read -r how <&3; exec "$@" "$how") &"""
 
@@ -74,7 +76,7 @@ def announce_orderly_exit() -> None:
 
 def end_programs(group: int, marker: int | None) -> None:
     """Kill the processes that are in the process group or carry the marker, and wait until they have exited."""
-    deadline = time.monotonic() + EXIT_WAIT
+    deadline = time.monotonic() + EXIT_WAIT_SECONDS
     while _kill_all(group, marker) and time.monotonic() < deadline:  # Repeat, since a process may have forked.
         time.sleep(0.002)
     with contextlib.suppress(OSError):

@@ -29,11 +29,11 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.loops.base import Loop, backoff
 from django_pgbus.worker.loops.counting import count_at_once
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
-from django_pgbus.worker.supervisor.exit_codes import Ending
+from django_pgbus.worker.supervisor.exit_codes import ExitReason
 
 # Tries per repair. Connection losses and transaction conflicts are retried beyond this limit.
-TRIES: Final = 5
-LONGEST_BACKOFF: Final = 2.0
+MAX_TRIES: Final = 5
+MAX_BACKOFF_SECONDS: Final = 2.0
 
 
 class Repairer(Protocol):
@@ -54,7 +54,7 @@ class Repairer(Protocol):
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
         """Expire the process's leases on stream ranges, so that other workers can take them over."""
 
-    def look_in_its_place(self, worker: uuid.UUID) -> None:
+    def unregister_and_promote(self, worker: uuid.UUID) -> None:
         """Unregister the process, and promote the jobs that wait for slots or keys that it released just before exiting."""
 
     def rest(self) -> None:
@@ -65,7 +65,7 @@ class Repairer(Protocol):
 class Repair:
     """The cleanup that is due for one exited worker process, with the jobs that it still held."""
 
-    ending: Ending
+    ending: ExitReason
     worker: uuid.UUID
     held: list[Holding]
     timed_out: TimedOut | None = None
@@ -75,7 +75,7 @@ class Repair:
 
     def make(self, repairer: Repairer) -> None:
         """Run the steps of the repair. This is safe to call again after a failure."""
-        if self.ending is Ending.DIED:
+        if self.ending is ExitReason.DIED:
             if self.held:
                 repairer.reap(self.held)
         else:
@@ -87,20 +87,20 @@ class Repair:
                 repairer.hand_back(self.held)
         repairer.hand_back_unreported(self.worker)
         handler_timed_out = self.timed_out is not None and not self.timed_out.id
-        repairer.release_ranges(self.worker, stopped=self.ending is not Ending.DIED and not handler_timed_out)
-        repairer.look_in_its_place(self.worker)
+        repairer.release_ranges(self.worker, stopped=self.ending is not ExitReason.DIED and not handler_timed_out)
+        repairer.unregister_and_promote(self.worker)
 
 
-class Repairs(Loop):
+class RepairLoop(Loop):
     """A background thread that runs repairs in order, and retries them while the database is unreachable."""
 
     part: ClassVar[str] = "supervisor"
 
-    def __init__(self, repairer: Repairer, told: Callable[[], None]) -> None:
+    def __init__(self, repairer: Repairer, on_attempt: Callable[[], None]) -> None:
         """`on_attempt` is called after each try of a repair, whether or not it succeeded."""
         super().__init__()
         self._repairer = repairer
-        self._told = told
+        self._on_attempt = on_attempt
         self._waiting: deque[Repair] = deque()
         self._thread = threading.Thread(target=self.run, name="pgbus-repairs", daemon=True)
 
@@ -132,7 +132,7 @@ class Repairs(Loop):
                 repair.make(self._repairer)
             except Exception as error:
                 repair.tried = True
-                if repair.tries < TRIES or is_connection_loss(error) or is_conflict(error):
+                if repair.tries < MAX_TRIES or is_connection_loss(error) or is_conflict(error):
                     raise
                 # Giving up loses no job: the leases will expire, and another worker will then requeue the jobs.
                 signals.repair_failed.send_robust(
@@ -140,7 +140,7 @@ class Repairs(Loop):
                 )
             repair.tried = True
             self._waiting.popleft()
-            self._told()
+            self._on_attempt()
         self._repairer.rest()
         return 3600.0
 
@@ -148,8 +148,8 @@ class Repairs(Loop):
         """Wake the supervisor, which may be waiting for the first try, and return the seconds until the next try."""
         super().on_error(error)
         self._repairer.rest()
-        self._told()
-        return backoff(self._failures, first=0.2, longest=LONGEST_BACKOFF)
+        self._on_attempt()
+        return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
 
     def finish(self, seconds: float) -> None:
         """Stop the thread, and wait up to `seconds` for a repair in progress."""
@@ -211,7 +211,7 @@ class DatabaseRepairs:
         self._connect()
         leases.lapse(worker, stopped=stopped)
 
-    def look_in_its_place(self, worker: uuid.UUID) -> None:
+    def unregister_and_promote(self, worker: uuid.UUID) -> None:
         """
         Delete the process's worker row and leader role, then promote the jobs that wait for slots or keys that it released.
 

@@ -12,15 +12,15 @@ from django_pgbus.postgres.retrying import is_refusal
 from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.supervisor.child_state import Ledger
 
-MOST_FAILED_STARTS: Final = 5
-LONGEST_CAUSE: Final = 1000
+MAX_FAILED_STARTS: Final = 5
+MAX_CAUSE_CHARACTERS: Final = 1000
 
 
 class StartError(NamedTuple):
     """The exception that ended a worker process."""
 
     cause: str
-    database_is_away: bool
+    database_unreachable: bool
 
 
 @contextlib.contextmanager
@@ -29,16 +29,16 @@ def reporting_errors(reports: Reports) -> Iterator[None]:
     try:
         yield
     except (Exception, SystemExit) as error:
-        cause = f"{type(error).__name__}: {error}"[:LONGEST_CAUSE]
+        cause = f"{type(error).__name__}: {error}"[:MAX_CAUSE_CHARACTERS]
         reports.send(("start_error", (cause, is_connection_loss(error) and not is_refusal(error))))
         raise
 
 
-class Starts:
+class StartFailures:
     """
     Counts failed starts of worker processes and decides when `runworker` gives up.
 
-    - After an exception, it gives up at once if no process has ever started, and otherwise after `MOST_FAILED_STARTS`
+    - After an exception, it gives up at once if no process has ever started, and otherwise after `MAX_FAILED_STARTS`
       consecutive failures.
     - After that many crashes without an exception, it gives up only if no process has ever started. Later crashes may
       be kills from outside.
@@ -55,12 +55,12 @@ class Starts:
         """Record that a process exited without being asked to. `others` are the states of the processes still running."""
         self._one_started |= any(map(_has_started, [ledger, *others]))
         error = ledger.start_error and StartError(*ledger.start_error)
-        may_pass = error.database_is_away if error else self._one_started
+        is_temporary = error.database_unreachable if error else self._one_started
         if _has_started(ledger):
             del self._failed[name]
-        elif not may_pass:
+        elif not is_temporary:
             self._failed[name] += 1
-            if self._failed[name] >= MOST_FAILED_STARTS or (error and not self._one_started):
+            if self._failed[name] >= MAX_FAILED_STARTS or (error and not self._one_started):
                 cause = error.cause if error else f"it ended with exit code {code} before its first heartbeat."
                 self.failure = self.failure or f"Worker process {name} cannot start: {cause}"
                 self._give_up()

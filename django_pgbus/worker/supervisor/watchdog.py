@@ -16,8 +16,8 @@ from typing import Final
 from django_pgbus import signals
 from django_pgbus.worker.supervisor.child import Child
 
-FIRST_STATE: Final = 60.0  # time allowed for imports before the first heartbeat
-STACKS_TAKE: Final = 0.5
+STARTUP_SECONDS: Final = 60.0  # time allowed for imports before the first heartbeat
+STACK_DUMP_SECONDS: Final = 0.5
 
 
 class Watchdog:
@@ -33,7 +33,7 @@ class Watchdog:
     def look(self, now: float) -> float | None:
         """Send a signal if a stall has begun or ended. Return the time of the next check, or None during a stall."""
         child = self._child
-        limit = max(self._lease, FIRST_STATE) if child.ledger.phase == "starting" else self._lease
+        limit = max(self._lease, STARTUP_SECONDS) if child.ledger.phase == "starting" else self._lease
         silent = now - child.heard
         if silent <= limit:
             if self.stalled:
@@ -49,13 +49,13 @@ class Watchdog:
         if self._asked_at is None:
             self._asked_at = now
             child.ask_for_stacks()
-        if now < self._asked_at + STACKS_TAKE:
-            return self._asked_at + STACKS_TAKE
+        if now < self._asked_at + STACK_DUMP_SECONDS:
+            return self._asked_at + STACK_DUMP_SECONDS
         if not child.stacks and not self._demanded and child.ledger.states:
             self._demanded = True
-            child.demand_stacks()
+            child.force_stack_dump()
             self._asked_at = now
-            return now + STACKS_TAKE
+            return now + STACK_DUMP_SECONDS
         self.stalled = True
         signals.worker_stalled.send_robust(
             type(self),
