@@ -58,7 +58,7 @@ class LocalSettingsWrapper:
 
 
 def pooler_wrapper(connection: Any) -> LocalSettingsWrapper | None:
-    """Return the connection's `LocalSettingsWrapper`, installing it if needed, or None if the connection does not go through a pooler."""
+    """Return the `LocalSettingsWrapper` of a pooled connection, installing it if needed, or None without a pooler."""
     for wrapper in connection.execute_wrappers:
         if isinstance(wrapper, LocalSettingsWrapper):
             return wrapper

@@ -21,7 +21,7 @@ from django_pgbus.worker.supervisor.supervisor import Supervisor
 
 
 class CannotStart(Exception):
-    """The worker cannot start; the message says why and what to do."""
+    """The worker cannot start. The message gives the reason."""
 
 
 def work(plan: WorkerPlan) -> int:

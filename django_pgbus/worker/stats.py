@@ -64,8 +64,8 @@ class WorkerStats:
 
     def serves(self, queue: str) -> bool:
         """Return whether the worker is configured to serve `queue`."""
-        capsules = _parse_groups(self.queues)
-        return capsules is None or any(capsule.serves(queue) for capsule in capsules)
+        groups = _parse_groups(self.queues)
+        return groups is None or any(group.serves(queue) for group in groups)
 
 
 def workers() -> list[WorkerStats]:

@@ -48,7 +48,7 @@ def slot(state=None, *, stalled=False, failures=0, heard=0.0):
         ledger = Ledger()
         if state:
             ledger.enter(("state", state))
-        child = SimpleNamespace(ledger=ledger, pid=7, heard=time.monotonic() - heard)
+        child = SimpleNamespace(ledger=ledger, pid=7, reported_at=time.monotonic() - heard)
     return SimpleNamespace(name="w", child=child, failures=failures, watchdog=SimpleNamespace(stalled=stalled))
 
 

@@ -39,7 +39,7 @@ def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
     ledger.enter(("claimed", {None: [(1, 1, False, None)]}))
     child = SimpleNamespace(
         id=None,
-        beaten=beaten,
+        heartbeat_at=beaten,
         ledger=ledger,
         held=ledger.held,
         probe=lambda: None,
@@ -50,7 +50,7 @@ def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
     renewals = []
     prober = Prober(child, 10.0, renewals.append)
     for now in range(100):
-        prober.look(now)
+        prober.check(now)
     assert bool(renewals) is is_renewed
 
 

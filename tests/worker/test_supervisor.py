@@ -382,7 +382,7 @@ def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran():
     assert stall["running"] == [7]
     assert stall["seconds"] >= 1.0
     assert "a_job_that_calls_c" in stall["stacks"]
-    assert "no beat" in status.not_ready[0]
+    assert "no heartbeat" in status.not_ready[0]
     assert run.ends[0]["ending"] == "done"
 
 

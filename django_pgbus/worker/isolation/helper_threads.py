@@ -74,7 +74,7 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, cleans_it
     Run a call that a job has submitted to an executor, in the executor's thread.
 
     before_stop: the job had not been stopped when it submitted the call.
-    tidies_itself: this thread cleans up its own connections with `cleanup.tidy()`.
+    cleans_itself: this thread cleans up its own connections with `cleanup.tidy()`.
     """
     if before_stop and scope.stopped:
         raise CancelledError("The job that submitted this call was stopped.")

@@ -54,8 +54,8 @@ class Child:
         self.asked = ShutdownStage.RUN
         self.killed = False
         self.began = time.monotonic()
-        self.heard = self.began  # when the process last reported its state
-        self.beaten = self.began  # when the last heartbeat that reached the database was reported
+        self.reported_at = self.began  # when the process last reported its state
+        self.heartbeat_at = self.began  # when the last heartbeat that reached the database was reported
         self.stacks = bytearray()
         self.sentinel_fired = False
         reader, writer = _spawn.Pipe(duplex=False)
@@ -65,8 +65,8 @@ class Child:
         self._echoes, echoes_of_child = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
-        self._board = Board.shared(_spawn, [capsule.threads for capsule in plan.capsules])
-        self.vitals = Vitals(_spawn, sum(places_for(capsule.threads) for capsule in plan.capsules))
+        self._board = Board.shared(_spawn, [group.threads for group in plan.capsules])
+        self.vitals = Vitals(_spawn, sum(places_for(group.threads) for group in plan.capsules))
         start_method = inheritance.chosen_start_method()
         # Not a daemon process, because those may not have children and tasks may need to start processes.
         self.process = _spawn.Process(
@@ -99,7 +99,7 @@ class Child:
             watched.append(self.reader.fileno())
         return watched
 
-    def hear(self, ready: Container[int]) -> bool:
+    def read_reports(self, ready: Container[int]) -> bool:
         """Read from the process's file descriptors that are in `ready`. Return whether its report pipe was one of them."""
         if self.process.sentinel in ready:
             # The sentinel stays readable, even if a live child closed it, so stop watching it.
@@ -112,9 +112,9 @@ class Child:
         for message in self.reader.read():
             self.ledger.enter(message)
         if self.ledger.states != states:
-            self.heard = time.monotonic()
+            self.reported_at = time.monotonic()
             if self.ledger.state.get("database") is not False:
-                self.beaten = self.heard
+                self.heartbeat_at = self.reported_at
         return True
 
     def ask(self, level: ShutdownStage) -> None:
@@ -184,7 +184,7 @@ class Child:
         """Return the process's exit code, or None if it is still running."""
         return self.process.exitcode
 
-    def bury(self) -> None:
+    def collect(self) -> None:
         """Read the last reports of the exited process, then close its pipes and its process handle."""
         for message in self.reader.read_to_the_end():
             self.ledger.enter(message)

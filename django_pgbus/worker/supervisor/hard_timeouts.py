@@ -52,7 +52,7 @@ class HardTimeoutMonitor:
         self._seen: dict[Limit, ThreadUsage] = {}
         self._stuck: Limit | None = None
 
-    def look(self, now: float) -> float:
+    def check(self, now: float) -> float:
         """Kill the process if one of its runs is stuck. Return the time of the next check."""
         if now < self._next:
             return self._next

@@ -75,7 +75,7 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
     reported = child.ledger.state
     state = child.ledger.phase
     if watchdog is not None and watchdog.stalled:
-        reason = f"no heartbeat for {now - child.heard:.0f} s"
+        reason = f"no heartbeat for {now - child.reported_at:.0f} s"
     elif reported.get("database") is False:
         reason = "database away"
     elif state == "running" and reported.get("troubles"):
@@ -90,7 +90,7 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
         "running": reported.get("running", 0),
         "done": child.ledger.done,
         "listening": reported.get("listening"),
-        "beat_age": round(now - child.heard, 1),
+        "beat_age": round(now - child.reported_at, 1),
     }
 
 

@@ -55,10 +55,10 @@ class Prober:
         self._probed_at: float | None = None
         self._next = 0.0
 
-    def look(self, now: float) -> float:
+    def check(self, now: float) -> float:
         """Send a probe if the heartbeat is late, or evaluate the previous probe. Return the time of the next check."""
         child = self._child
-        if now < (late_at := child.beaten + LATE_AFTER_INTERVALS * self._beat):
+        if now < (late_at := child.heartbeat_at + LATE_AFTER_INTERVALS * self._beat):
             self._probed_at = None
             return late_at
         if now < self._next:

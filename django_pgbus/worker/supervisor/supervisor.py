@@ -152,7 +152,7 @@ class Supervisor:
         now = time.monotonic()
         if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
             for child in self._children():
-                child.heard = now
+                child.reported_at = now
         self._last_iteration_at = now
         if (asked := self._shutdown.settle()) > self.level:
             self._enter_stage(asked, now)
@@ -166,7 +166,7 @@ class Supervisor:
         for slot in self.slots:
             if self.level == ShutdownStage.RUN and (due_at := slot.due_at) is not None and now >= due_at:
                 self._start(slot, now)
-        times = [monitor.look(now) for slot in self.slots for monitor in slot.monitors]
+        times = [monitor.check(now) for slot in self.slots for monitor in slot.monitors]
         self._next_check_at = min((at for at in times if at is not None), default=float("inf"))
 
     def _wait(self) -> None:
@@ -177,7 +177,7 @@ class Supervisor:
             self._read_reports(self._ready(READ_INTERVAL_SECONDS, reports=False))
 
     def _read_reports(self, ready: set[int]) -> bool:
-        reported = [child.hear(ready) for child in self._children()]
+        reported = [child.read_reports(ready) for child in self._children()]
         return any(reported)
 
     def _ready(self, seconds: float, *, reports: bool) -> set[int]:
@@ -226,7 +226,7 @@ class Supervisor:
 
     def _handle_exit(self, slot: ProcessSlot, child: Child, code: int, now: float) -> None:
         """Clean up after an exited worker process, queue the repair of its jobs, and schedule its replacement."""
-        child.bury()
+        child.collect()
         state = child.ledger
         why = exit_reason(
             code,

@@ -30,20 +30,20 @@ class Watchdog:
         self._demanded = False
         self.stalled = False
 
-    def look(self, now: float) -> float | None:
+    def check(self, now: float) -> float | None:
         """Send a signal if a stall has begun or ended. Return the time of the next check, or None during a stall."""
         child = self._child
         limit = max(self._lease, STARTUP_SECONDS) if child.ledger.phase == "starting" else self._lease
-        silent = now - child.heard
-        if silent <= limit:
+        elapsed = now - child.reported_at
+        if elapsed <= limit:
             if self.stalled:
                 self.stalled = False
                 signals.worker_resumed.send_robust(
-                    type(self), name=child.name, worker=child.id, pid=child.pid, seconds=silent
+                    type(self), name=child.name, worker=child.id, pid=child.pid, seconds=elapsed
                 )
             self._asked_at = None
             self._demanded = False
-            return child.heard + limit
+            return child.reported_at + limit
         if self.stalled:
             return None
         if self._asked_at is None:
@@ -62,7 +62,7 @@ class Watchdog:
             name=child.name,
             worker=child.id,
             pid=child.pid,
-            seconds=silent,
+            seconds=elapsed,
             running=child.ledger.running,
             stacks=child.stacks.decode(errors="replace"),
         )
