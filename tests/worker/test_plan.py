@@ -170,9 +170,9 @@ def test_a_plan_reads_back_what_it_prints(text):
         ("*, !@*, !*", "excludes every queue"),
         ("@*, @*", "is listed twice"),
         ("@*x", "allowed only at the end"),
-        ("@: 3", "is empty"),
+        ("@: 3", "must not be empty"),
         ("@@mail", "more than one @"),
-        ("x" * 201, "longer than 200 characters"),
+        ("x" * 201, "at most 200 characters"),
         ("a\x00b", "control character"),
     ],
 )
