@@ -1,7 +1,7 @@
 """
 Job queue, event bus and event log for Django, in the PostgreSQL you already run.
 
-The public names are imported when they are first asked for: this module is imported before the app registry is ready.
+The public names are imported lazily, because Django imports this module before the app registry is ready.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ __all__ = [
     "unschedule",
 ]
 
-_HOMES = {
+_MODULE_BY_NAME = {
     "Batch": "tasks.batching.batch",
     "BatchDoesNotExist": "exceptions",
     "BatchError": "exceptions",
@@ -168,9 +168,9 @@ _HOMES = {
 
 
 def __getattr__(name: str) -> Any:
-    if name not in _HOMES:
+    if name not in _MODULE_BY_NAME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = getattr(import_module(f"{__name__}.{_HOMES[name]}"), name)
+    value = getattr(import_module(f"{__name__}.{_MODULE_BY_NAME[name]}"), name)
     globals()[name] = value
     return value
 

@@ -1,4 +1,4 @@
-"""How Django finds pgbus."""
+"""The Django app configuration and its migration hooks."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from django.utils.translation import gettext_lazy as _
 
 
 class PgbusConfig(AppConfig):
-    """The app; its label is part of table and permission names."""
+    """The pgbus app. Its label is part of the table and permission names."""
 
     name = "django_pgbus"
     label = "pgbus"
@@ -21,11 +21,11 @@ class PgbusConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """Register checks, log lines and the loader of handlers; no query."""
+        """Register the system checks and connect the signal receivers, without querying the database."""
         from django_pgbus import checks, log  # noqa: F401
 
         if django.VERSION < (6, 0) and find_spec("django_tasks") is None:
-            return  # E007 says so.
+            return  # System check E007 reports the missing backport.
         from django_pgbus.events import running as events  # noqa: F401
         from django_pgbus.streams.consuming import running as streams  # noqa: F401
         from django_pgbus.worker import fixtures
@@ -34,7 +34,7 @@ class PgbusConfig(AppConfig):
         pre_migrate.connect(_before_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
         post_migrate.connect(_after_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
         post_migrate.connect(_advance_sequences, sender=self, dispatch_uid="pgbus.sequences")
-        post_migrate.connect(_announce_anew, sender=self, dispatch_uid="pgbus.levels")
+        post_migrate.connect(_forget_registered_levels, sender=self, dispatch_uid="pgbus.levels")
         post_migrate.connect(_declare_subscriptions, sender=self, dispatch_uid="pgbus.subscriptions")
         post_migrate.connect(_declare_streams, sender=self, dispatch_uid="pgbus.streams")
         post_migrate.connect(_export_test_databases, sender=self, dispatch_uid="pgbus.test_databases")
@@ -66,27 +66,27 @@ def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> N
 
     try:
         apps.get_model("pgbus", "Schedule")
-    except LookupError:  # migrated back to before the newest table with a sequence
+    except LookupError:  # The app was migrated backwards, so some tables with sequences do not exist.
         return
     if using == database() and "plan" in kwargs:  # `flush` sends no plan, and leaves no rows.
         sequences.advance_all()
 
 
-def _announce_anew(**kwargs: Any) -> None:
-    """Let this process announce its levels anew: `flush` says that it has migrated, too, and has emptied their table."""
+def _forget_registered_levels(**kwargs: Any) -> None:
+    """Clear this process's cache of registered queue levels, because `flush` empties their table and sends post_migrate."""
     from django_pgbus.queues import wake
 
     wake.forget_announced()
 
 
 def _declare_subscriptions(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
-    """Write the subscriptions of this code: the tables are there now, and perhaps no worker starts here."""
+    """Store the declared event subscriptions after `migrate`, so that publishing works before any worker has started."""
     from django_pgbus.conf import database
     from django_pgbus.events import handlers, subscriptions
 
     try:
         apps.get_model("pgbus", "Subscription")
-    except LookupError:  # migrated back to before there were events
+    except LookupError:  # The app was migrated backwards, so the event tables do not exist.
         return
     if using == database():
         handlers.autodiscover()
@@ -94,16 +94,16 @@ def _declare_subscriptions(*, using: str, apps: Any = installed, **kwargs: Any) 
 
 
 def _declare_streams(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
-    """Make the streams of this code, whose modules the receiver before this one has imported."""
+    """Create the declared streams. `_declare_subscriptions` runs first and has already imported their modules."""
     from django_pgbus.conf import database
     from django_pgbus.streams import stream
 
     try:
         apps.get_model("pgbus", "StreamLog")
-    except LookupError:  # migrated back to before there were streams
+    except LookupError:  # The app was migrated backwards, so the stream tables do not exist.
         return
     if using == database():
         if "plan" in kwargs:
             stream.declare()
-        else:  # `flush` says that it has migrated, too, but not what
+        else:  # `flush` also sends post_migrate, but without a plan.
             stream.declare_anew()

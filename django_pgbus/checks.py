@@ -1,21 +1,36 @@
 """
-System checks: what can be known to be wrong before anything runs.
+System checks. docs/generate.py takes the titles in the reference from this list.
 
-    E001  a setting of PGBUS                     W001  Channels' `runworker` comes first
-    E002  not PostgreSQL                         W002  USE_TZ is off
-    E003  psycopg 2                              W003  transactional tasks, and models elsewhere
-    E004  an alias that does not exist           W004  no TASKS: work is done inside the request
-    E005  reads and writes routed apart          W005  the backport is not in INSTALLED_APPS
-    E006  backend without the app                W006  OPTIONS have no effect
-    E007  no django.tasks and no backport        W007  a transaction pooler keeps notifications away
-    E008  DATABASE is not the routers' alias     W008  the connection pool is smaller than the threads
-    E009  the router creates no tables there     W009  hooks after commit do not run
-    E010  transactional tasks on another alias   W010  migrations are missing
-    E011  a queue name in TASKS                  W011  models elsewhere: no common transaction
-    E012  LISTEN_DATABASE is another database    I001  Channels' `runworker` is hidden
-    E013  PostgreSQL is too old                  W012  a recurring task uses another backend
-    E014  a limit that parks some and refuses others  W013  workers cannot import a recurring task
-    E015  a module of handlers or streams that cannot be imported  W014  SCHEDULABLE_TASKS lists an unknown task
+    E001  invalid PGBUS setting
+    E002  the database is not PostgreSQL
+    E003  psycopg 2 is in use
+    E004  unknown database alias
+    E005  reads and writes are routed to different databases
+    E006  the task backend is configured but the app is not installed
+    E007  the django-tasks backport is missing
+    E008  the routers disagree with the DATABASE setting
+    E009  the routers do not allow the pgbus migrations
+    E010  a transactional task uses another database alias
+    E011  invalid queue name in TASKS
+    E012  LISTEN_DATABASE points to another database
+    E013  PostgreSQL is too old
+    E014  tasks that share a concurrency limit handle conflicts differently
+    E015  a module with tasks, handlers, streams or schedules cannot be imported
+    W001  Channels overrides `runworker`
+    W002  USE_TZ is off
+    W003  transactional tasks do not cover models in other databases
+    W004  TASKS is not set
+    W005  the django-tasks backport is not in INSTALLED_APPS
+    W006  the task backend's OPTIONS have no effect
+    W007  a transaction pooler blocks notifications
+    W008  the connection pool is too small for the worker's threads
+    W009  AUTOCOMMIT is off
+    W010  unapplied migrations
+    W011  models in other databases do not share a transaction with pgbus
+    W012  a recurring task uses another backend
+    W013  workers cannot import a recurring task
+    W014  SCHEDULABLE_TASKS lists an unknown task
+    I001  pgbus overrides the `runworker` command of Channels
 """
 
 from __future__ import annotations
@@ -41,15 +56,15 @@ OWN_CONNECTIONS: Final = 3
 
 @register
 def check_settings(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
-    """Check the dict PGBUS itself."""
+    """Check the PGBUS setting."""
     return [Error(text, hint=hint, id="pgbus.E001") for text, hint in problems(getattr(settings, "PGBUS", None) or {})]
 
 
 @register
 def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
-    """Check how the project and its databases fit pgbus; nothing connects."""
+    """Check the project's settings, routers and declarations, without connecting to a database."""
     if any(problems(getattr(settings, "PGBUS", None) or {})):
-        return []  # the settings cannot be read: E001 says so
+        return []  # E001 reports the invalid settings.
     found = [*_tasks_api(), *_channels(), *_time_zones(), *_aliases()]
     if not any(message.id == "pgbus.E004" for message in found):
         found += [
@@ -67,7 +82,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
 def check_database(
     app_configs: Any = None, databases: Sequence[str] | None = None, **kwargs: Any
 ) -> list[CheckMessage]:
-    """Check the database itself, with `check --database` and before `migrate`."""
+    """Check the server version and the migrations. Django runs this for `check --database` and before `migrate`."""
     if not databases or any(problems(getattr(settings, "PGBUS", None) or {})):
         return []
     alias = database()
@@ -90,27 +105,27 @@ def _tasks_api() -> Iterator[CheckMessage]:
             return
         if not apps.is_installed("django_tasks"):
             yield Warning(
-                "The django-tasks backport is not in INSTALLED_APPS: its checks and log lines are missing.",
+                "The django-tasks backport is not in INSTALLED_APPS, so its checks and log lines are missing.",
                 hint='Add "django_tasks" to INSTALLED_APPS.',
                 id="pgbus.W005",
             )
     if not settings.is_overridden("TASKS"):  # type: ignore[misc]
         yield Warning(
-            "TASKS is not set, so tasks run at once, inside the request that enqueues them.",
+            "TASKS is not set, so tasks run immediately, inside the request that enqueues them.",
             hint='Set TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}.',
             id="pgbus.W004",
         )
 
 
 def _handlers() -> Iterator[CheckMessage]:
-    """Import the modules of handlers and streams, as a worker does: before what they declare is looked at."""
+    """Import the modules that a worker would import. The checks of their declarations must run after this one."""
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
         from django_pgbus.tasks.discovery import autodiscover
 
         for module, error in autodiscover(announce=False).items():
             yield Error(
                 f"{module} cannot be imported: {type(error).__name__}: {error}",
-                hint="Correct it: until then `migrate`, `runworker` and other commands of manage.py refuse to run.",
+                hint="Fix the import error. Until then, `migrate`, `runworker` and other management commands will fail.",
                 id="pgbus.E015",
             )
 
@@ -132,14 +147,14 @@ def _channels() -> Iterator[CheckMessage]:
         return
     if names.index("channels") < names.index("django_pgbus"):
         yield Warning(
-            "`manage.py runworker` is the command of Channels, which stands first in INSTALLED_APPS.",
+            "`manage.py runworker` runs the Channels command, because Channels is listed first in INSTALLED_APPS.",
             hint='Start workers with `manage.py pgbus_worker`, or list "django_pgbus" before "channels".',
             id="pgbus.W001",
         )
     else:
         yield Info(
-            "`manage.py runworker` is the command of pgbus, which stands before Channels in INSTALLED_APPS.",
-            hint='If you need the one of Channels, list "channels" first and use `manage.py pgbus_worker` for ours.',
+            "`manage.py runworker` runs the pgbus command, because pgbus is listed before Channels in INSTALLED_APPS.",
+            hint='To use the Channels command, list "channels" first and start pgbus with `manage.py pgbus_worker`.',
             id="pgbus.I001",
         )
 
@@ -147,13 +162,13 @@ def _channels() -> Iterator[CheckMessage]:
 def _time_zones() -> Iterator[CheckMessage]:
     if not settings.USE_TZ:
         yield Warning(
-            "USE_TZ is off: the hour that a change to winter time repeats is ambiguous in run_after and in results.",
+            "USE_TZ is off, so run_after and result timestamps are ambiguous when daylight saving time ends.",
             hint="Set USE_TZ = True.",
             id="pgbus.W002",
         )
 
 
-# --- its databases ------------------------------------------------------------------------------------
+# --- the databases ------------------------------------------------------------------------------------
 
 
 def _aliases() -> Iterator[CheckMessage]:
@@ -171,14 +186,14 @@ def _aliases() -> Iterator[CheckMessage]:
 def _engine(alias: str) -> Iterator[CheckMessage]:
     if connections[alias].vendor != "postgresql":
         yield Error(
-            f"The tables of pgbus are on the alias {alias!r}, which is no PostgreSQL ({connections[alias].vendor}).",
-            hint="Name a PostgreSQL alias in PGBUS['DATABASE'], and list PgbusRouter in DATABASE_ROUTERS.",
+            f"pgbus needs PostgreSQL, but its database alias {alias!r} uses {connections[alias].vendor}.",
+            hint="Set PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS.",
             id="pgbus.E002",
         )
     elif not _is_psycopg3():
         yield Error(
             "Django uses psycopg 2; pgbus needs psycopg 3.",
-            hint='Install it with `pip install "psycopg[binary]"`: Django prefers it as soon as it is there.',
+            hint='Install it with `pip install "psycopg[binary]"`. Django then uses it automatically.',
             id="pgbus.E003",
         )
 
@@ -192,11 +207,11 @@ def _is_psycopg3() -> bool:
 def _routing() -> Iterator[CheckMessage]:
     model: Any = apps.get_model("pgbus", "Message")
     wanted, writes, reads = database(), router.db_for_write(model), router.db_for_read(model)
-    hint = "Add 'django_pgbus.routers.PgbusRouter' as the first of DATABASE_ROUTERS."
+    hint = "Add 'django_pgbus.routers.PgbusRouter' as the first entry in DATABASE_ROUTERS."
     if reads != writes:
         yield Error(
-            f"The routers send reads of pgbus to {reads!r} and writes to {writes!r}: the admin would show a replica, "
-            "late, and decide on it.",
+            f"The routers send pgbus reads to {reads!r} and writes to {writes!r}, so the admin could show and act on "
+            "stale data.",
             hint=hint,
             id="pgbus.E005",
         )
@@ -206,7 +221,7 @@ def _routing() -> Iterator[CheckMessage]:
         )
     if not router.allow_migrate_model(wanted, model):
         yield Error(
-            f"The routers let no table of pgbus be created on {wanted!r}.",
+            f"The routers do not allow the pgbus tables to be created on {wanted!r}.",
             hint=hint,
             id="pgbus.E009",
         )
@@ -217,9 +232,9 @@ def _listening() -> Iterator[CheckMessage]:
     if listen is None:
         if settings.DATABASES[alias].get("DISABLE_SERVER_SIDE_CURSORS"):
             yield Warning(
-                f"The alias {alias!r} seems to go through a transaction pooler (DISABLE_SERVER_SIDE_CURSORS), which "
-                "notifications do not pass: workers would only poll.",
-                hint="Name an alias with a direct connection in PGBUS['LISTEN_DATABASE'].",
+                f"The alias {alias!r} seems to go through a transaction pooler (DISABLE_SERVER_SIDE_CURSORS). "
+                "Workers would not receive notifications and would only poll.",
+                hint="Set PGBUS['LISTEN_DATABASE'] to an alias with a direct connection.",
                 id="pgbus.W007",
             )
         return
@@ -229,9 +244,9 @@ def _listening() -> Iterator[CheckMessage]:
     ours, theirs = (settings.DATABASES[name].get("NAME") for name in (alias, listen))
     if ours != theirs:
         yield Error(
-            f"PGBUS['LISTEN_DATABASE'] ({listen!r}) is the database {theirs!r}, the tables are in {ours!r}: "
-            "PostgreSQL's notifications stay within one database.",
-            hint="Let both aliases name the same database.",
+            f"PGBUS['LISTEN_DATABASE'] ({listen!r}) is the database {theirs!r}, but the tables are in {ours!r}. "
+            "PostgreSQL delivers notifications only within one database.",
+            hint="Give both aliases the same NAME.",
             id="pgbus.E012",
         )
 
@@ -245,14 +260,14 @@ def _connections(alias: str) -> Iterator[CheckMessage]:
         wanted = get_settings().THREADS + OWN_CONNECTIONS
         if size < wanted:
             yield Warning(
-                f"The pool of {alias!r} has at most {size} connections, a worker process with {get_settings().THREADS} "
-                f"threads uses up to {wanted}: jobs would wait for a connection, and fail.",
+                f"The pool of {alias!r} has at most {size} connections, but a worker process with "
+                f"{get_settings().THREADS} threads uses up to {wanted}. Jobs could time out waiting for a connection.",
                 hint=f"Set OPTIONS['pool'] = {{'max_size': {wanted}}} or more, or lower PGBUS['THREADS'].",
                 id="pgbus.W008",
             )
     if configured.get("AUTOCOMMIT") is False:
         yield Warning(
-            f"AUTOCOMMIT is off for {alias!r}: nothing runs after a commit, so workers are woken by polling only.",
+            f"AUTOCOMMIT is off for {alias!r}, so on_commit() hooks do not run and workers are woken by polling only.",
             hint="Leave AUTOCOMMIT on and use transaction.atomic().",
             id="pgbus.W009",
         )
@@ -274,7 +289,7 @@ def _server(alias: str) -> Iterator[CheckMessage]:
 def _migrations(alias: str) -> Iterator[CheckMessage]:
     from django.db.migrations.loader import MigrationLoader
 
-    # A warning, since an error would keep `migrate` itself from running; which need not be told to run itself.
+    # This is only a warning, because an error would stop `migrate` from running. `migrate` itself needs no warning.
     if sys.argv[1:2] == ["migrate"]:
         return
     loader = MigrationLoader(connections[alias])
@@ -282,7 +297,7 @@ def _migrations(alias: str) -> Iterator[CheckMessage]:
     missing = sorted(name for app, name in loader.disk_migrations if app == "pgbus" and (app, name) not in applied)
     if missing:
         yield Warning(
-            f"The tables of pgbus on {alias!r} lack {len(missing)} migrations, from {missing[0]} on.",
+            f"pgbus has {len(missing)} unapplied migrations on {alias!r}, starting with {missing[0]}.",
             hint=f"Run `manage.py migrate pgbus --database {alias}`.",
             id="pgbus.W010",
         )

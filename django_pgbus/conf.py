@@ -1,8 +1,8 @@
 """
-The settings of pgbus: one dict `PGBUS`, every key with default, unit and check in one place.
+Define and validate the keys of the `PGBUS` setting.
 
-Durations are numbers of seconds or timedeltas; they are kept as seconds. Any value may be a string, as it comes from the
-environment, and an empty string means the default.
+Durations are given in seconds or as timedeltas, and are stored as seconds. Any value may be a string, so that it can come
+from an environment variable. An empty string means the default.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from django.core.signals import setting_changed
 from django_pgbus.reprs import short_repr
 
 ANY_QUEUE = "*"
-EVENT_QUEUE = "@"  # what the name of a queue of events begins with
+EVENT_QUEUE = "@"  # the prefix of event queue names
 ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
 
@@ -38,59 +38,79 @@ class Settings:
     """Every key of `PGBUS`, with its default."""
 
     DATABASE: str | None = _setting(
-        None, "Alias of the pgbus tables; None is the alias the routers give for writes to our models."
+        None, "Database alias for the pgbus tables. None uses the alias that the database routers choose for writes."
     )
     VISIBILITY_TIMEOUT: float = _setting(
-        30.0, "Lease of a delivery: how long a silent worker keeps a job.", unit="s", kind="duration", low=1
+        30.0,
+        "Length of a job's lease. If a worker sends no heartbeat for this long, its jobs are requeued.",
+        unit="s",
+        kind="duration",
+        low=1,
     )
     BEAT_INTERVAL: float | None = _setting(
         None,
-        "Period of the heartbeat; None is a third of the lease, more is refused.",
+        "Time between heartbeats. None means a third of VISIBILITY_TIMEOUT, which is also the maximum.",
         unit="s",
         kind="duration?",
         low=0.1,
     )
     POLL_INTERVAL: float = _setting(
-        1.0, "Longest wait before a worker looks without having been woken.", unit="s", kind="duration", low=0.05
+        1.0,
+        "Longest time between polls for jobs when a worker receives no notification.",
+        unit="s",
+        kind="duration",
+        low=0.05,
     )
-    MAX_ATTEMPTS: int = _setting(5, "Runs of a task before it becomes a dead letter.", kind="count", low=1)
+    MAX_ATTEMPTS: int = _setting(
+        5, "Number of attempts before a failing job becomes a dead letter.", kind="count", low=1
+    )
     BACKOFF_BASE: float = _setting(
-        5.0, "Wait after the first failure; doubles with each.", unit="s", kind="duration", low=0
+        5.0, "Delay before the first retry. It doubles after each further failure.", unit="s", kind="duration", low=0
     )
-    BACKOFF_CAP: float = _setting(300.0, "Longest wait between two attempts.", unit="s", kind="duration", low=0)
-    BACKOFF_JITTER: float = _setting(0.15, "Share by which a wait is varied at random.", kind="share", low=0)
+    BACKOFF_CAP: float = _setting(300.0, "Longest delay between two attempts.", unit="s", kind="duration", low=0)
+    BACKOFF_JITTER: float = _setting(
+        0.15, "Fraction by which each retry delay is varied at random.", kind="share", low=0
+    )
     ARCHIVE_RETENTION: float = _setting(
-        7 * 86400.0, "How long finished tasks and their results are kept.", unit="s", kind="duration", low=0
+        7 * 86400.0, "How long finished jobs and their results are kept.", unit="s", kind="duration", low=0
     )
     DEAD_LETTER_RETENTION: float = _setting(
         90 * 86400.0, "How long dead letters are kept.", unit="s", kind="duration", low=0
     )
     IDEMPOTENCY_TTL: float = _setting(
-        7 * 86400.0, "How long a completed claim of an event is remembered.", unit="s", kind="duration", low=0
+        7 * 86400.0,
+        "How long pgbus remembers that an idempotent handler has processed an event.",
+        unit="s",
+        kind="duration",
+        low=0,
     )
     MAX_PAYLOAD_BYTES: int = _setting(
-        1 << 20, "Largest encoded arguments of one task.", unit="bytes", kind="count", low=1
+        1 << 20, "Maximum size of a job's JSON-encoded arguments.", unit="bytes", kind="count", low=1
     )
     LISTEN_DATABASE: str | None = _setting(
-        None, "Alias for LISTEN and the worker's own connections, where a pooler sits between."
+        None, "Database alias that bypasses a pooler such as PgBouncer. Workers use it for LISTEN and internal queries."
     )
-    QUEUES: str = _setting(EVERYTHING, "Queues of a worker that is not told otherwise; `@*` are the events.")
+    QUEUES: str = _setting(
+        EVERYTHING, "Default for `runworker --queues`. `*` means all task queues, and `@*` all event queues."
+    )
     STREAMS: str = _setting(
         ANY_QUEUE,
-        "Groups of streams that a worker follows unless it is told otherwise: `ledger/totals`, `ledger`, `*`.",
+        "Default for `runworker --streams`: a consumer group (`ledger/totals`), a stream (`ledger`), or all (`*`).",
     )
-    THREADS: int = _setting(10, "Threads of a worker process that is not told otherwise.", kind="count", low=1)
-    PROCESSES: int = _setting(1, "Worker processes of one `runworker`.", kind="count", low=1)
+    THREADS: int = _setting(10, "Default number of job threads in each worker process.", kind="count", low=1)
+    PROCESSES: int = _setting(1, "Default number of worker processes that `runworker` starts.", kind="count", low=1)
     SHUTDOWN_GRACE: float = _setting(
-        30.0, "How long running jobs may finish after SIGTERM.", unit="s", kind="duration", low=0
+        30.0, "How long running jobs have to finish after SIGTERM.", unit="s", kind="duration", low=0
     )
-    HEALTH_PORT: int | None = _setting(None, "Port of the worker's health endpoint; None is off.", kind="count?", low=0)
-    METRICS_TOKEN: str | None = _setting(None, "Bearer token of the metrics page; None is staff only.")
-    MCP_TOKEN: str | None = _setting(None, "Bearer token of the MCP server over HTTP; None is off.")
+    HEALTH_PORT: int | None = _setting(
+        None, "Port of the worker's health endpoint. None disables it.", kind="count?", low=0
+    )
+    METRICS_TOKEN: str | None = _setting(None, "Bearer token for the metrics endpoint. None allows only staff users.")
+    MCP_TOKEN: str | None = _setting(None, "Bearer token for the MCP server over HTTP. None disables HTTP access.")
     MCP_PAYLOADS: bool = _setting(
         False,
-        "Whether the MCP server tells arguments, results, tracebacks and data to those who ask with `include_payload`. "
-        "What a task declares as sensitive stays masked.",
+        "Whether MCP clients can request arguments, results, tracebacks and payloads with `include_payload`. "
+        "Values declared as sensitive stay masked.",
         kind="flag",
     )
     SCHEDULABLE_TASKS: tuple[str, ...] = _setting(
@@ -101,14 +121,14 @@ class Settings:
 
     @property
     def beat_interval(self) -> float:
-        """Return the period of the heartbeat in seconds."""
+        """Return the time between heartbeats in seconds."""
         return self.VISIBILITY_TIMEOUT / 3 if self.BEAT_INTERVAL is None else self.BEAT_INTERVAL
 
 
 def problems(declared: Any) -> Iterator[tuple[str, str]]:
-    """Yield (what is wrong, what to write instead) for each fault of a `PGBUS` dict."""
+    """Yield (message, hint) for each mistake in a `PGBUS` dict."""
     if not isinstance(declared, dict):
-        yield f"PGBUS is a {type(declared).__name__}.", "Write PGBUS = {...}: a dict of settings."
+        yield f"PGBUS must be a dict, got {type(declared).__name__}.", "Write PGBUS = {...}."
         return
     known = {f.name: f for f in fields(Settings)}
     for name, value in declared.items():
@@ -116,7 +136,7 @@ def problems(declared: Any) -> Iterator[tuple[str, str]]:
             near = difflib.get_close_matches(str(name).upper(), known, n=1)
             yield (
                 f"PGBUS has no setting {short_repr(name)}.",
-                f"Did you mean {near[0]!r}?" if near else f"Known are: {', '.join(sorted(known))}.",
+                f"Did you mean {near[0]!r}?" if near else f"Valid settings: {', '.join(sorted(known))}.",
             )
             continue
         try:
@@ -130,17 +150,13 @@ def problems(declared: Any) -> Iterator[tuple[str, str]]:
     if read.beat_interval > read.VISIBILITY_TIMEOUT / 3 + 1e-9:
         yield (
             f"PGBUS['BEAT_INTERVAL'] ({read.beat_interval:g} s) is more than a third of VISIBILITY_TIMEOUT "
-            f"({read.VISIBILITY_TIMEOUT:g} s): one late beat would let a running job run twice.",
+            f"({read.VISIBILITY_TIMEOUT:g} s): one late heartbeat could make a job run twice.",
             "Leave BEAT_INTERVAL out, or set it to a third of VISIBILITY_TIMEOUT or less.",
         )
 
 
 def get_settings() -> Settings:
-    """
-    Return the settings in force.
-
-    Wrong values raise ValueError or TypeError with the sentence the system check prints.
-    """
+    """Return the current settings. An invalid value raises ValueError or TypeError."""
     return _cached()
 
 
@@ -200,7 +216,7 @@ def _paths(value: Any) -> tuple[str, ...]:
 
 
 def _parse(text: str, kind: str) -> Any:
-    """Return the flag, list or number that a string stands for, or the string itself if it is none of these."""
+    """Parse a string as a boolean, list or number. Return the string unchanged if that is not possible."""
     if kind == "paths":
         return text.replace(",", " ").split()
     if kind == "flag":
@@ -215,9 +231,9 @@ def _parse(text: str, kind: str) -> Any:
 @cache
 def database() -> str:
     """
-    Return the alias that holds the pgbus tables, resolved once and used for everything.
+    Return the database alias of the pgbus tables, which is used for both reads and writes.
 
-    The write alias of our models, so that routers work (django-tasks-db is asked for this again and again).
+    Unless `PGBUS["DATABASE"]` is set, this is the alias that the routers choose for writes. The result is cached.
     """
     if alias := get_settings().DATABASE:
         return alias
@@ -228,15 +244,15 @@ def database() -> str:
         model = apps.get_model("pgbus", "Message")
     except LookupError:
         raise ImproperlyConfigured(
-            'The app of PgbusBackend is not installed: add "django_pgbus" to INSTALLED_APPS and run migrate.'
+            'The pgbus app is not installed: add "django_pgbus" to INSTALLED_APPS and run migrate.'
         ) from None
     return str(router.db_for_write(model))
 
 
-def _forget(*, setting: str, **kwargs: Any) -> None:
+def _clear_caches(*, setting: str, **kwargs: Any) -> None:
     if setting in {"PGBUS", "DATABASE_ROUTERS", "DATABASES"}:
         _cached.cache_clear()
         database.cache_clear()
 
 
-setting_changed.connect(_forget, dispatch_uid="pgbus.conf")
+setting_changed.connect(_clear_caches, dispatch_uid="pgbus.conf")

@@ -1,27 +1,8 @@
 """
-What can go wrong, for callers and inside a run.
+The exceptions that pgbus raises.
 
-    PgbusError
-    ├── InvalidPayload        the arguments cannot be stored; raised before any SQL (also a ValueError)
-    │   └── InvalidPayloadType    ... because JSON has no such type (also a TypeError)
-    ├── InvalidQueue          a queue name that cannot be used (also a ValueError)
-    ├── InvalidKey            what a key function returned cannot be a key (also a ValueError)
-    ├── InvalidTopic          a topic or a pattern that cannot be used (also a ValueError)
-    ├── InvalidHandler        a handler that cannot be subscribed as it is declared (also a TypeError)
-    ├── InvalidStream         a stream that cannot be used as it is declared (also a ValueError)
-    ├── StreamDoesNotExist    a stream that was not made yet, or is gone (also a LookupError)
-    ├── ConsumeRefused        a stream cannot be consumed on this connection
-    ├── InvalidSchedule       a schedule that cannot be used as it is declared (also a ValueError)
-    ├── ScheduleDoesNotExist  there is no schedule with this name (also a LookupError)
-    ├── JobNotUnique          another job holds the key of this one
-    ├── ConcurrencyLimitExceeded  as many jobs of this key as allowed are there already
-    ├── BatchError            a batch cannot be used like this
-    │   ├── BatchFinished         ... because it has ended
-    │   └── BatchDoesNotExist     ... because it is not there, or not any more
-    ├── WorkerLost            recorded for a run whose process ended or fell silent
-    ├── TaskTimeout           raised in a run that outlived its `timeout`
-    └── TaskSuperseded        raised in a run whose delivery is no longer the newest
-    Snooze                    raised by a task to be run again later; no failure
+All errors derive from PgbusError. Most validation errors also derive from ValueError, TypeError or LookupError. Snooze is
+not an error: a task raises it to run again later.
 """
 
 from __future__ import annotations
@@ -32,14 +13,14 @@ from django_pgbus.reprs import short_repr
 
 
 class PgbusError(Exception):
-    """Base of the errors of pgbus; never raised itself."""
+    """The base class of all pgbus errors. It is never raised directly."""
 
 
 class InvalidPayload(PgbusError, ValueError):
     """
-    The arguments of a task cannot be stored.
+    A task's arguments, or the payload of an event or stream entry, cannot be stored.
 
-    `path` says where it stands, as in `kwargs['order']['lines'][3]`. The message never holds a value.
+    `path` locates the invalid value, as in `kwargs['order']['lines'][3]`. The message never includes the value itself.
     """
 
     def __init__(self, message: str, *, path: str = "") -> None:
@@ -48,39 +29,39 @@ class InvalidPayload(PgbusError, ValueError):
 
 
 class InvalidPayloadType(InvalidPayload, TypeError):
-    """The arguments of a task hold something that JSON has no type for."""
+    """The arguments or payload contain a value that is not JSON serializable."""
 
 
 class InvalidQueue(PgbusError, ValueError):
-    """The name of a queue cannot be used."""
+    """A queue name is invalid."""
 
 
 class InvalidKey(PgbusError, ValueError):
-    """The key of a task cannot be computed or stored."""
+    """A job's uniqueness or concurrency key cannot be computed or stored."""
 
 
 class InvalidTopic(PgbusError, ValueError):
-    """The topic of an event, or a pattern of topics, cannot be used."""
+    """An event topic or a topic pattern is invalid."""
 
 
 class InvalidHandler(PgbusError, TypeError):
-    """A handler cannot be subscribed as it is declared."""
+    """An event handler or stream consumer is declared incorrectly."""
 
 
 class InvalidStream(PgbusError, ValueError):
-    """The name or the options of a stream cannot be used."""
+    """A stream's name or options are invalid."""
 
 
 class StreamDoesNotExist(PgbusError, LookupError):
-    """There is no such stream in the database: it was not made yet, or is gone."""
+    """The stream has not been created in the database, or has been deleted."""
 
 
 class ConsumeRefused(PgbusError):
-    """A stream cannot be consumed on this connection: a standby, or inside a transaction."""
+    """A stream cannot be consumed because the connection is to a standby server or is inside a transaction."""
 
 
 class InvalidSchedule(PgbusError, ValueError):
-    """A schedule cannot be used as it is declared. `field` names the argument that is wrong, if there is one."""
+    """A schedule's definition is invalid. `field` names the invalid argument, if there is one."""
 
     def __init__(self, message: str, *, field: str = "") -> None:
         super().__init__(message)
@@ -93,9 +74,9 @@ class ScheduleDoesNotExist(PgbusError, LookupError):
 
 class JobNotUnique(PgbusError):
     """
-    Another job holds the key of this one; nothing of the refused one remains.
+    The job was not enqueued because its uniqueness key is already held.
 
-    `key` is the key, `holder` the id of the job or batch that holds it.
+    `key` is the uniqueness key, and `holder` is the id of the job or batch that holds it.
     """
 
     def __init__(self, message: str, *, key: str = "", holder: str = "") -> None:
@@ -106,9 +87,9 @@ class JobNotUnique(PgbusError):
 
 class ConcurrencyLimitExceeded(PgbusError):
     """
-    As many jobs of this key as allowed hold a slot or wait for one; nothing of the refused one remains.
+    The job was not enqueued because its concurrency limit is reached. Jobs that wait for a slot count too.
 
-    `key` is the key, `limit` how many are allowed at once.
+    `key` is the concurrency key, and `limit` is the number of jobs allowed at once.
     """
 
     def __init__(self, message: str, *, key: str = "", limit: int = 0) -> None:
@@ -118,19 +99,19 @@ class ConcurrencyLimitExceeded(PgbusError):
 
 
 class BatchError(PgbusError):
-    """A batch cannot be used like this."""
+    """A batch was used incorrectly."""
 
 
 class BatchFinished(BatchError):
-    """The batch has ended: nothing can be added to it."""
+    """The batch has finished, so no more jobs can be added to it."""
 
 
 class BatchDoesNotExist(BatchError):
-    """There is no batch of this id, or it ended so long ago that it is not kept any more."""
+    """There is no batch with this id. Finished batches are deleted after their retention period."""
 
 
 class WorkerLost(PgbusError):
-    """The process that ran this attempt ended or fell silent before the task did."""
+    """The worker process exited or stopped sending heartbeats before the attempt finished."""
 
 
 class TaskTimeout(PgbusError):
@@ -138,15 +119,17 @@ class TaskTimeout(PgbusError):
 
 
 class TaskSuperseded(PgbusError):
-    """This run lost its lease and another one took over; its result will not be stored."""
+    """This run lost its lease and another run took over the job. This run's result will not be stored."""
 
 
 class Snooze(Exception):
-    """Run the task again after `delay` (seconds or a timedelta); costs no attempt."""
+    """Raise this in a task to run the job again after `delay` (seconds or a timedelta), without counting an attempt."""
 
     def __init__(self, delay: float | timedelta) -> None:
         seconds = delay.total_seconds() if isinstance(delay, timedelta) else delay
         if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < 1e9:
-            raise ValueError(f"Snooze takes a number of seconds from 0 or a timedelta, not {short_repr(delay)}.")
+            raise ValueError(
+                f"Snooze expects a non-negative number of seconds or a timedelta, got {short_repr(delay)}."
+            )
         super().__init__(f"Snoozed for {seconds:g} s.")
         self.seconds = float(seconds)

@@ -1,6 +1,6 @@
-"""The models of all components, where Django looks for them."""
+"""Import the models of all components, so that Django finds them."""
 
-import django_pgbus.postgres.driver  # noqa: F401  (first, because it explains a missing psycopg)
+import django_pgbus.postgres.driver  # noqa: F401  (imported first: it raises a clear error if psycopg is missing)
 from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.events.models import Subscription

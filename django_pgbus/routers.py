@@ -1,4 +1,4 @@
-"""A database router for projects that keep the tables of pgbus on an alias of their own."""
+"""A database router for projects that keep the pgbus tables in a separate database."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ APP_LABEL = "pgbus"
 
 class PgbusRouter:
     """
-    Send our models to `PGBUS["DATABASE"]`, and nothing else there.
+    Route the pgbus models to `PGBUS["DATABASE"]`. Other apps' models are not affected.
 
-    List it first in DATABASE_ROUTERS. Without the setting it has no opinion.
+    List this router first in DATABASE_ROUTERS. It does nothing unless `PGBUS["DATABASE"]` is set.
     """
 
     def db_for_read(self, model: Any, **hints: Any) -> str | None:
-        """Return the alias of our tables for our models."""
+        """Return the configured alias for pgbus models, and None for other models."""
         return get_settings().DATABASE if model._meta.app_label == APP_LABEL else None
 
     db_for_write = db_for_read
 
     def allow_migrate(self, db: str, app_label: str, **hints: Any) -> bool | None:
-        """Return whether our tables are created on `db`; of other apps say nothing."""
+        """Return whether the pgbus tables belong on `db`, or None for other apps."""
         alias = get_settings().DATABASE
         return None if alias is None or app_label != APP_LABEL else db == alias

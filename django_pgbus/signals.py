@@ -1,10 +1,12 @@
 """
-What pgbus announces.
+The signals that pgbus sends. docs/generate.py builds the reference from the comments in this module.
 
-Code sends a signal and does not log: `log/` turns signals into log lines, metrics count them. A receiver that
-raises is logged by Django and changes nothing. Sent by workers unless said; `delivery` is a
-`queues.message.Delivery`. `traceback` is the stored text of a failure and `exc_info` the exception to pass to a logger or
-an error tracker; sensitive values are masked in both, but not in `exception`.
+pgbus sends a signal for each event worth reporting, and builds its log lines from those signals. If a receiver raises an
+exception, Django logs it and pgbus continues. Workers send the signals unless a description names another sender.
+
+`delivery` is a `queues.message.Delivery`, and `by` names the user who acted. `traceback` is the stored traceback, and
+`exc_info` is the exception to pass to a logger or error tracker. Sensitive values are masked in both, but not in
+`exception`.
 """
 
 from __future__ import annotations
@@ -14,14 +16,14 @@ from typing import Any, Final
 
 from django import dispatch
 
-RECEIVER: Final = "receiver of a signal"  # what `loop_failed` calls it
+RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver exits
 
 
 class Signal(dispatch.Signal):
-    """A signal of Django that survives a receiver which exits too: whoever announces has other work to do."""
+    """A Django signal that also catches SystemExit from a receiver, so that a receiver cannot stop the sender."""
 
     def send_robust(self, sender: Any, **named: Any) -> list[tuple[Any, Any]]:
-        """Return what the receivers answered, nothing if one of them exited; those after that one were not asked."""
+        """Return the receivers' responses. If a receiver raises SystemExit, skip the others and return an empty list."""
         try:
             return super().send_robust(sender, **named)
         except SystemExit as error:
@@ -35,98 +37,266 @@ class Signal(dispatch.Signal):
             return self._exited(error)
 
     def _exited(self, error: SystemExit) -> list[tuple[Any, Any]]:
-        if self is loop_failed:  # Nobody is left to tell but the log, where Django writes what a receiver raises.
-            logging.getLogger("django.dispatch").error("A receiver exits: %r", error, exc_info=error)
+        if self is loop_failed:  # Sending loop_failed again would recurse, so log the error as Django would.
+            logging.getLogger("django.dispatch").error("A signal receiver raised SystemExit: %r", error, exc_info=error)
         else:
             loop_failed.send_robust(sender=None, part=RECEIVER, exception=error)
         return []
 
 
-attempt_failed = Signal()  # delivery, exception, delay (seconds until the next attempt), traceback, exc_info
-task_dead_lettered = Signal()  # delivery, exception or None, reason, traceback, exc_info, logged (by an earlier line)
+# --- Jobs -----------------------------------------------------------------------------------------------
+
+# An attempt failed, and the job will be retried in `delay` seconds.
+attempt_failed = Signal()  # delivery, exception, delay, traceback, exc_info
+
+# A job became a dead letter. `exception` may be None. `logged` is True if an earlier log line showed the traceback.
+task_dead_lettered = Signal()  # delivery, exception, reason, traceback, exc_info, logged
+
+# A job raised Snooze and will run again in `delay` seconds.
 task_snoozed = Signal()  # delivery, delay
+
+# A run lost its lease, so its result was not stored.
 task_superseded = Signal()  # delivery
+
+# A job exceeded its timeout. `hard` is True if the job did not stop when it was interrupted.
 task_timed_out = Signal()  # delivery, hard
+
+# A job was discarded.
 task_discarded = Signal()  # delivery
-job_not_unique = Signal()  # task (path), key, holder (id), policy: not enqueued, or dropped at pick-up (discard, log)
-limit_reached = Signal()  # task (path), key, limit: dropped at enqueue (discard)
-jobs_parked = Signal()  # count
-jobs_promoted = Signal()  # count; sent by whoever promotes, a web process too
-holders_presumed_dead = Signal()  # count: silent for longer than their duration, their slots are free
-promotion_failed = Signal()  # key, exception: its parked jobs wait for the next sweep, others do not
-key_taken_over = Signal()  # key: its holder had fallen silent and is fenced out
-batch_finished = Signal()  # id, total, succeeded, failed; sent by whoever settled its last member, a web process too
-batch_not_finished = Signal()  # id, exception: it waits for the next sweep, others do not
-batch_repaired = Signal()  # id, count: members that are nowhere were counted as failed
-scrape_failed = Signal()  # section (empty: the whole scrape), exception: it is left out; sent by who is scraped
-event_published = Signal()  # topic, event_id, handlers (how many); sent by who publishes, before the commit
-event_unrouted = Signal()  # topic, event_id: no handler matches; sent by who publishes, before the commit
-event_processed = Signal()  # delivery, seconds; before it is stored, like Django's task_finished
-event_failed = Signal()  # delivery, exception, delay (seconds until the next attempt, None: none), traceback, exc_info
-event_skipped = Signal()  # delivery, reason (owned, completed, cached), age of the claim in seconds or None
-event_waits = Signal()  # delivery, delay: an earlier delivery of this only copy may still run; no attempt
-claim_taken_over = Signal()  # delivery (of the new holder), age in seconds: the holder before it had fallen silent
-handlers_not_loaded = Signal()  # app, module (handlers, streams, tasks, schedules), exception: it cannot be imported
-subscriptions_declared = Signal()  # count; sent by workers at their start and after migrate
-subscription_removed = Signal()  # handler, patterns, by; sent by whoever removes
-stream_created = Signal()  # stream; sent by whoever makes it, before the commit
-partitions_made = Signal()  # stream, count; sent by whoever needs them, before the commit
-partitions_dropped = Signal()  # stream, count: past their retention
-group_created = Signal()  # stream, group, position (it begins after it); sent by workers at their start
-groups_followed = Signal()  # groups (a text); sent by worker processes at their start, if they follow any
-groups_unknown = Signal()  # pattern, known (names): --streams names no group of this code; sent at their start too
-group_paused = Signal()  # stream, group, paused (or resumed), by; sent by whoever does
-group_rewound = Signal()  # stream, group, position, positions (how many are handled again), by; sent by whoever does
-group_refused = Signal()  # stream, group, reason: it claims nothing until that is put right; said once
-group_accepted = Signal()  # stream, group: it claims again
-cursor_repaired = Signal()  # stream, group, claimed, committed; sent by whoever does
-range_handled = Signal()  # stream, group, entries, failed, seconds
-range_lost = Signal()  # stream, group, low, high: its lease is another worker's, or it was rewound; not committed
-range_reclaimed = Signal()  # stream, group, low, high, reclaims: its worker had fallen silent
-range_taken_apart = Signal()  # stream, group, low, high, count: it had ended its workers, each entry is tried alone
-entry_failed = Signal()  # stream, group, position, exception (path), delay in seconds, traceback, exc_info
-entry_dead_lettered = Signal()  # stream, group, position, exception (path), traceback, exc_info
-entries_redriven = Signal()  # count, by; sent by whoever does
-entries_discarded = Signal()  # count, by; sent by whoever does
-route_broken = Signal()  # handler (path), position, exception: the function of route_to failed; its queue is @unrouted
-key_broken = Signal()  # handler (path), position, exception: the key function failed, the entry waits for nobody
-slots_skipped = Signal()  # name (of the schedule), task (path), reason, slot (the last one), count (None: too many)
-schedule_failed = (
-    Signal()
-)  # name, task (path), count (schedules with this error), traceback, exc_info: it keeps its slot
-schedule_paused = Signal()  # name, paused (False: resumed), by; sent by the process that pauses or resumes
-schedule_replaced = Signal()  # name, task (its old path): a schedule in code replaced the run-time schedule of its name
-schedule_not_discovered = (
-    Signal()
-)  # name: its module was first imported after the worker had started, so it does not fire
-backoff_broken = Signal()  # task (path), exception: the task's own backoff function failed
-leases_released = Signal()  # count: messages of silent workers went back into the line
+
+# A task's backoff function raised an exception, so the default backoff was used.
+backoff_broken = Signal()  # task, exception
+
+# Jobs were requeued because their leases expired.
+leases_released = Signal()  # count
+
+# Claimed jobs were requeued without counting an attempt.
 jobs_handed_back = Signal()  # count
-database_lost = Signal()  # part (the first that found out), exception: said once per outage and process
-database_back = Signal()  # part (the last that has it back), seconds
-server_changed = Signal()  # no arguments: a worker found a restarted or replaced server, and rescans its queues
-listener_deaf = Signal()  # no arguments: notifications do not arrive, plain polling
-listener_hears = Signal()
-elected = Signal()  # worker: this process is the dispatcher
-sweep_done = Signal()  # name, count
-sweep_failed = Signal()  # name, exception
-wake_failed = Signal()  # exception: workers find the jobs with their next poll; sent by who enqueues
-queue_paused = Signal()  # queue, by; sent by whoever pauses
+
+# The enqueueing process could not notify workers. They will find the jobs at their next poll.
+wake_failed = Signal()  # exception
+
+# A queue was paused. Sent by the process that paused it.
+queue_paused = Signal()  # queue, by
+
+# A queue was resumed. Sent by the process that resumed it.
 queue_resumed = Signal()  # queue, by
 
-# Sent by the supervisor; `name` is the child's, `worker` its uuid.
-worker_started = Signal()  # name, version, database, queues, streams, threads (all strings), processes
+# --- Uniqueness, limits and batches ---------------------------------------------------------------------
+
+# A job was dropped because the job or batch with the id `holder` has its uniqueness key. `policy` is "discard" or "log".
+job_not_unique = Signal()  # task, key, holder, policy
+
+# A job was dropped at enqueue because its concurrency limit is reached and has on_conflict="discard".
+limit_reached = Signal()  # task, key, limit
+
+# Jobs were parked to wait for a concurrency slot or a uniqueness key.
+jobs_parked = Signal()  # count
+
+# Parked jobs were moved to their queues. Web processes can also send this signal.
+jobs_promoted = Signal()  # count
+
+# Concurrency slots were freed because their jobs had no heartbeat for the limit's `duration`.
+holders_presumed_dead = Signal()  # count
+
+# The parked jobs of one key could not be promoted. The next sweep tries again.
+promotion_failed = Signal()  # key, exception
+
+# A uniqueness key was taken from a job whose lease had expired. That job can no longer store a result.
+key_taken_over = Signal()  # key
+
+# A batch finished. Sent by the process that settled its last job, which can be a web process.
+batch_finished = Signal()  # id, total, succeeded, failed
+
+# An error prevented a batch from finishing. The next sweep tries again.
+batch_not_finished = Signal()  # id, exception
+
+# Jobs of a batch no longer exist and were counted as failed.
+batch_repaired = Signal()  # id, count
+
+# --- Events ---------------------------------------------------------------------------------------------
+
+# An event was published to `handlers` handlers. Sent by the publisher, before the commit.
+event_published = Signal()  # topic, event_id, handlers
+
+# No subscription matches a published event. Sent by the publisher, before the commit.
+event_unrouted = Signal()  # topic, event_id
+
+# A handler succeeded. Sent before the outcome is stored, like Django's task_finished.
+event_processed = Signal()  # delivery, seconds
+
+# A handler failed. `delay` is the number of seconds until the next attempt, or None if there is none.
+event_failed = Signal()  # delivery, exception, delay, traceback, exc_info
+
+# A duplicate delivery was skipped. `reason` is "owned", "completed" or "cached". `age` is the age of the idempotency claim
+# in seconds, or None.
+event_skipped = Signal()  # delivery, reason, age
+
+# A delivery was delayed, without counting an attempt, because an earlier delivery may still be running.
+event_waits = Signal()  # delivery, delay
+
+# A delivery took over an idempotency claim, `age` seconds old, from an unresponsive worker.
+claim_taken_over = Signal()  # delivery, age
+
+# An app's handlers, streams, tasks or schedules module could not be imported.
+handlers_not_loaded = Signal()  # app, module, exception
+
+# The declared subscriptions were stored. Sent when a worker starts and after `migrate`.
+subscriptions_declared = Signal()  # count
+
+# A handler was unsubscribed. Sent by the process that removed the subscription.
+subscription_removed = Signal()  # handler, patterns, by
+
+# --- Streams --------------------------------------------------------------------------------------------
+
+# A stream was created. Sent by the process that created it, before the commit.
+stream_created = Signal()  # stream
+
+# Partitions were created. Sent by the process that needed them, before the commit.
+partitions_made = Signal()  # stream, count
+
+# Partitions were dropped because they were past the stream's retention.
+partitions_dropped = Signal()  # stream, count
+
+# A starting worker created a consumer group, which begins after `position`.
+group_created = Signal()  # stream, group, position
+
+# A starting worker process will run these consumer groups. `groups` is one string.
+groups_followed = Signal()  # groups
+
+# A --streams pattern matches none of the declared consumer groups, which `known` lists.
+groups_unknown = Signal()  # pattern, known
+
+# A consumer group was paused, or resumed if `paused` is False. Sent by the process that did it.
+group_paused = Signal()  # stream, group, paused, by
+
+# A consumer group was rewound, and will handle `positions` positions again. Sent by the process that rewound it.
+group_rewound = Signal()  # stream, group, position, positions, by
+
+# A consumer group halted, for example because its cursor does not match the stream. Sent once.
+group_refused = Signal()  # stream, group, reason
+
+# A halted consumer group is running again.
+group_accepted = Signal()  # stream, group
+
+# A consumer group's cursor was reset to match the stream. Sent by the process that repaired it.
+cursor_repaired = Signal()  # stream, group, claimed, committed
+
+# A consumer group handled a range of entries.
+range_handled = Signal()  # stream, group, entries, failed, seconds
+
+# A range was not committed, because another worker took its lease or the consumer group was rewound.
+range_lost = Signal()  # stream, group, low, high
+
+# A worker took over a range from a worker that exited or missed its heartbeats.
+range_reclaimed = Signal()  # stream, group, low, high, reclaims
+
+# Workers crashed repeatedly on a range, so its `count` entries will be retried one at a time.
+range_taken_apart = Signal()  # stream, group, low, high, count
+
+# An entry failed and will be retried in `delay` seconds. `exception` is the path of the exception class.
+entry_failed = Signal()  # stream, group, position, exception, delay, traceback, exc_info
+
+# An entry became a dead letter. `exception` is the path of the exception class.
+entry_dead_lettered = Signal()  # stream, group, position, exception, traceback, exc_info
+
+# Dead-lettered entries will be tried again. Sent by the process that redrove them.
+entries_redriven = Signal()  # count, by
+
+# Failed entries were discarded. Sent by the process that discarded them.
+entries_discarded = Signal()  # count, by
+
+# A `route_to` function raised an exception, so the entry goes to the queue @unrouted.
+route_broken = Signal()  # handler, position, exception
+
+# A consumer's key function raised an exception, so the entry is handled without ordering.
+key_broken = Signal()  # handler, position, exception
+
+# --- Schedules ------------------------------------------------------------------------------------------
+
+# A schedule skipped slots up to `slot`. `count` is None if there were too many to count.
+slots_skipped = Signal()  # name, task, reason, slot, count
+
+# A schedule could not enqueue its job, and will try the slot again. `count` is the number of schedules with this error.
+schedule_failed = Signal()  # name, task, count, traceback, exc_info
+
+# A schedule was paused, or resumed if `paused` is False. Sent by the process that did it.
+schedule_paused = Signal()  # name, paused, by
+
+# @recurring replaced a run-time schedule of the same name. `task` is the path of the previous task.
+schedule_replaced = Signal()  # name, task
+
+# A schedule will not fire, because its module was first imported after the worker had started.
+schedule_not_discovered = Signal()  # name
+
+# --- Workers --------------------------------------------------------------------------------------------
+
+# A process lost its database connection. Sent once per outage. `part` names the thread that noticed first.
+database_lost = Signal()  # part, exception
+
+# All threads of a process have reconnected. `part` names the last one.
+database_back = Signal()  # part, seconds
+
+# A worker detected that the database server was restarted or replaced, and rescans its queues.
+server_changed = Signal()  # no arguments
+
+# A worker is not receiving notifications and only polls.
+listener_deaf = Signal()  # no arguments
+
+# A worker is receiving notifications again.
+listener_hears = Signal()  # no arguments
+
+# This process became the dispatcher, which runs the maintenance sweeps.
+elected = Signal()  # worker
+
+# A maintenance sweep finished after processing `count` items.
+sweep_done = Signal()  # name, count
+
+# A maintenance sweep raised an exception.
+sweep_failed = Signal()  # name, exception
+
+# A worker or the supervisor continued after an unexpected error other than a lost connection.
+loop_failed = Signal()  # part, exception
+
+# A section of the metrics could not be collected, or all of them if `section` is empty. Sent by the scraped process.
+scrape_failed = Signal()  # section, exception
+
+# --- Supervisor -----------------------------------------------------------------------------------------
+# The supervisor sends these signals. In those about one process, `name` is its name and `worker` is its UUID.
+
+# `runworker` started. All arguments except `processes` are strings.
+worker_started = Signal()  # name, version, database, queues, streams, threads, processes
+
+# A worker process started.
 process_started = Signal()  # name, worker, pid
-process_not_started = Signal()  # name, exception, restart (seconds): the system had no process left
-process_recycled = Signal()  # reason; sent by the process itself
-process_ended = Signal()  # name, worker, pid, code (negative: a signal), ending (text), held (jobs), restart or None
-repair_failed = Signal()  # worker, count, exception: given up, the leases of these jobs will lapse
-stop_demanded = Signal()  # level (a worker.shutdown.Level), grace (seconds)
-worker_stalled = Signal()  # name, worker, pid, seconds, running (ids), stacks (text): no beat for a lease
-process_timed_out = (
-    Signal()
-)  # name, worker, pid, job (None: a stream handler), seconds, stacks: the supervisor killed it
+
+# The operating system could not start a process. The supervisor tries again in `restart` seconds.
+process_not_started = Signal()  # name, exception, restart
+
+# A worker process will exit and be replaced. Sent by that process itself.
+process_recycled = Signal()  # reason
+
+# A worker process exited while holding `held` jobs. `code` is negative for a signal, and `ending` is the exit reason.
+# `restart` is the delay in seconds before a replacement starts, or None.
+process_ended = Signal()  # name, worker, pid, code, ending, held, restart
+
+# The jobs of an exited process could not be requeued. They will run again after their leases expire.
+repair_failed = Signal()  # worker, count, exception
+
+# A shutdown was requested. `level` is its urgency (DRAIN, NOW or KILL), and `grace` is in seconds.
+stop_demanded = Signal()  # level, grace
+
+# A process has sent no heartbeat for one lease. `running` lists its job ids, and `stacks` is its stack dump.
+worker_stalled = Signal()  # name, worker, pid, seconds, running, stacks
+
+# A process was killed because a job did not stop after its timeout. `job` is None for a stream handler.
+process_timed_out = Signal()  # name, worker, pid, job, seconds, stacks
+
+# An unresponsive process is sending heartbeats again.
 worker_resumed = Signal()  # name, worker, pid, seconds
-migrations_awaited = Signal()  # missing (names), database: said once, when `runworker` begins to wait
-migrations_unapplied = Signal()  # missing (names), database: of other apps; `runworker` starts without them
-loop_failed = Signal()  # part, exception: something else than a lost database, sent by workers too
+
+# `runworker` began to wait for the migrations named in `missing`. Sent once.
+migrations_awaited = Signal()  # missing, database
+
+# `runworker` is starting although other apps have the unapplied migrations named in `missing`.
+migrations_unapplied = Signal()  # missing, database

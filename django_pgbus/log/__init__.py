@@ -1,8 +1,8 @@
 """
-The log lines of pgbus: every signal of `signals.py`, turned into one line; arguments of tasks never appear.
+Write one log line for each signal in `signals.py`. Task arguments are never logged.
 
-Each record has an attribute `pgbus`, a dict of what the line is about: the signal, and the task, id, queue, attempt and
-event, or whatever else it names. Formatters that write JSON find their fields there.
+Each record has a `pgbus` attribute for JSON formatters. It is a dict with the signal's name and details such as the task,
+job id, queue and attempt.
 """
 
 from django_pgbus.log import events, jobs, schedules, streams, workers

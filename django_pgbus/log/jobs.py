@@ -1,4 +1,4 @@
-"""Log lines about jobs, their keys and limits, batches and queues."""
+"""Log lines about jobs, uniqueness keys, concurrency limits, batches and queues."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def _task_dead_lettered(
     # An earlier line may have shown the traceback: that of event_failed, or Django's own for a task.
     shown = logged and (delivery.topic is not None or django_reaches_our_handlers())
     label = job_label(delivery, attempts_run(delivery, exception))
-    logger.error("%s is a dead letter: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
+    logger.error("%s was dead-lettered: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
 
 
 @line(signals.task_snoozed)
@@ -39,12 +39,12 @@ def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
 
 @line(signals.task_superseded)
 def _task_superseded(*, delivery: Any, **kwargs: Any) -> None:
-    logger.warning("%s was superseded: its lease lapsed and its result is not stored.", job_label(delivery))
+    logger.warning("%s was superseded: its lease expired, so its result was not stored.", job_label(delivery))
 
 
 @line(signals.task_timed_out)
 def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
-    logger.warning("%s outlived its timeout%s.", job_label(delivery), " and did not stop" if hard else "")
+    logger.warning("%s exceeded its timeout%s.", job_label(delivery), " and did not stop" if hard else "")
 
 
 @line(signals.task_discarded)
@@ -56,64 +56,64 @@ def _task_discarded(*, delivery: Any, **kwargs: Any) -> None:
 def _job_not_unique(*, task: str, key: str, holder: Any, policy: str, **kwargs: Any) -> None:
     level = logging.WARNING if policy == "log" else logging.DEBUG
     by = f"job or batch {holder}" if holder else "another job"
-    logger.log(level, "%s was dropped: %s holds the key %.200r.", task, by, key)
+    logger.log(level, "%s was dropped: %s holds the uniqueness key %.200r.", task, by, key)
 
 
 @line(signals.limit_reached)
 def _limit_reached(*, task: str, key: str, limit: int, **kwargs: Any) -> None:
-    logger.debug("%s was dropped: the key %.200r has its %d jobs.", task, key, limit)
+    logger.debug("%s was dropped: the key %.200r has reached its concurrency limit of %d.", task, key, limit)
 
 
 @line(signals.jobs_parked)
 def _jobs_parked(*, count: int, **kwargs: Any) -> None:
-    logger.debug("%d jobs were parked: their slot or key is taken.", count)
+    logger.debug("Parked %d jobs until a concurrency slot or uniqueness key is free.", count)
 
 
 @line(signals.jobs_promoted)
 def _jobs_promoted(*, count: int, **kwargs: Any) -> None:
-    logger.debug("%d parked jobs were promoted.", count)
+    logger.debug("Promoted %d parked jobs to their queues.", count)
 
 
 @line(signals.holders_presumed_dead)
 def _holders_presumed_dead(*, count: int, **kwargs: Any) -> None:
-    logger.warning("%d holders of slots were silent for too long: presumed dead, their slots are free.", count)
+    logger.warning("Freed the concurrency slots of %d jobs whose workers stopped sending heartbeats.", count)
 
 
 @line(signals.promotion_failed)
 def _promotion_failed(*, key: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error(
-        "The parked jobs of the key %.200r could not be promoted.", secret_keys.for_log(key), exc_info=exception
-    )
+    logger.error("Could not promote the parked jobs of the key %.200r.", secret_keys.for_log(key), exc_info=exception)
 
 
 @line(signals.key_taken_over)
 def _key_taken_over(*, key: str, **kwargs: Any) -> None:
-    logger.warning("The key %.200r was freed: the run that held it has lost its lease.", secret_keys.for_log(key))
+    logger.warning("Released the uniqueness key %.200r: its job's lease expired.", secret_keys.for_log(key))
 
 
 @line(signals.batch_finished)
 def _batch_finished(*, id: int, total: int, failed: int, **kwargs: Any) -> None:
-    logger.info("Batch %d is finished; members: %d, of which failed: %d.", id, total, failed)
+    logger.info("Batch %d finished: %d jobs, %d failed.", id, total, failed)
 
 
 @line(signals.batch_not_finished)
 def _batch_not_finished(*, id: int, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Batch %d could not be finished; it is tried again.", id, exc_info=exception)
+    logger.error("Could not finish batch %d; it will be tried again.", id, exc_info=exception)
 
 
 @line(signals.batch_repaired)
 def _batch_repaired(*, id: int, count: int, **kwargs: Any) -> None:
-    logger.error("Batch %d: members that are nowhere, and count as failed: %d. Were jobs deleted by hand?", id, count)
+    logger.error(
+        "Batch %d: %d member jobs no longer exist and were counted as failed. Were they deleted manually?", id, count
+    )
 
 
 @line(signals.backoff_broken)
 def _backoff_broken(*, task: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("The backoff function of %s failed, the default is used.", task, exc_info=exception)
+    logger.error("The backoff function of %s failed; using the default backoff.", task, exc_info=exception)
 
 
 @line(signals.leases_released)
 def _leases_released(*, count: int, **kwargs: Any) -> None:
-    logger.warning("%d jobs of silent workers went back into the line.", count)
+    logger.warning("Requeued %d jobs whose leases expired.", count)
 
 
 @line(signals.server_changed)
@@ -123,12 +123,12 @@ def _server_changed(**kwargs: Any) -> None:
 
 @line(signals.jobs_handed_back)
 def _jobs_handed_back(*, count: int, **kwargs: Any) -> None:
-    logger.info("%d jobs handed back.", count)
+    logger.info("Requeued %d jobs without counting an attempt.", count)
 
 
 @line(signals.wake_failed)
 def _wake_failed(*, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Workers could not be woken; they find the jobs with their next poll.", exc_info=exception)
+    logger.error("Could not notify workers; they will find the jobs at their next poll.", exc_info=exception)
 
 
 @line(signals.queue_paused)

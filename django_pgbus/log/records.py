@@ -14,7 +14,7 @@ from django.dispatch import Signal
 from django_pgbus import signals
 from django_pgbus.tasks.execution.failures import path_of
 
-# What signals name and a field may tell: numbers, states and names of things. Not keys: people choose them.
+# The signal arguments that become log fields. Uniqueness and limit keys are left out because they can contain user data.
 FIELDS: Final = (
     *("age", "by", "claimed", "code", "committed", "count", "delay", "ending", "entries", "failed", "group", "handler"),
     *("handlers", "hard", "held", "high", "holder", "limit", "low", "module", "name", "part", "paused", "pid"),
@@ -22,14 +22,14 @@ FIELDS: Final = (
     *("succeeded", "task", "topic", "total", "worker"),
 )
 RENAMED: Final = {"event_id": "event", "id": "batch"}
-OF_DELIVERY: Final = ("task", "id", "queue", "delivery", "attempts", "batch", "event", "topic")
+DELIVERY_FIELDS: Final = ("task", "id", "queue", "delivery", "attempts", "batch", "event", "topic")
 
-_announced: ContextVar[tuple[str, dict[str, Any]]] = ContextVar("pgbus_announced", default=("", {}))
+_current_signal: ContextVar[tuple[str, dict[str, Any]]] = ContextVar("pgbus_current_signal", default=("", {}))
 
 
 class _WithFields(logging.LoggerAdapter[logging.Logger]):
     def process(self, msg: Any, kwargs: MutableMapping[str, Any]) -> tuple[Any, MutableMapping[str, Any]]:
-        return msg, {**kwargs, "extra": {**kwargs.get("extra", {}), "pgbus": _fields(*_announced.get())}}
+        return msg, {**kwargs, "extra": {**kwargs.get("extra", {}), "pgbus": _fields(*_current_signal.get())}}
 
 
 logger = _WithFields(logging.getLogger("django_pgbus"), {})
@@ -38,16 +38,16 @@ LINES: Final[dict[Signal, Callable[..., None]]] = {}
 
 
 def _fields(signal: str, named: dict[str, Any]) -> dict[str, Any]:
-    """Return what a signal is about, as plain values."""
-    told = {name: named.get(name) for name in FIELDS} | {new: named.get(old) for old, new in RENAMED.items()}
+    """Return the log fields for a signal's arguments, as strings and numbers."""
+    values = {name: named.get(name) for name in FIELDS} | {new: named.get(old) for old, new in RENAMED.items()}
     delivery, exception = named.get("delivery"), named.get("exception")
     if delivery is not None:
-        told |= {name: getattr(delivery, name, None) for name in OF_DELIVERY}
-        attempts = told.pop("attempts")
-        told["attempt"] = attempts_run(delivery, exception) if signal == "task_dead_lettered" else attempts
+        values |= {name: getattr(delivery, name, None) for name in DELIVERY_FIELDS}
+        attempts = values.pop("attempts")
+        values["attempt"] = attempts_run(delivery, exception) if signal == "task_dead_lettered" else attempts
     if exception is not None:
-        told["exception"] = path_of(exception) if isinstance(exception, BaseException) else exception
-    return {"signal": signal} | {name: plain for name, value in told.items() if (plain := _plain(value)) is not None}
+        values["exception"] = path_of(exception) if isinstance(exception, BaseException) else exception
+    return {"signal": signal} | {name: plain for name, value in values.items() if (plain := _plain(value)) is not None}
 
 
 def _plain(value: Any) -> Any:
@@ -55,13 +55,17 @@ def _plain(value: Any) -> Any:
 
 
 def attempts_run(delivery: Any, exception: BaseException | None) -> int:
-    """Return how often a dead letter ran: one that was not run any more was counted by its claim."""
+    """
+    Return how many times a dead-lettered job ran.
+
+    Claiming a job counts an attempt. Without an exception, the job was dead-lettered before that attempt started.
+    """
     attempts: int = delivery.attempts
     return attempts - (exception is None)
 
 
 def job_label(delivery: Any, attempts: int | None = None) -> str:
-    """Return how log lines name a job."""
+    """Return the label that identifies a job in log lines."""
     about = "" if delivery.topic is None else f" on {delivery.topic} ({delivery.event})"
     attempt = delivery.attempts if attempts is None else attempts
     return f"{delivery.task} #{delivery.id}{about} (delivery {delivery.delivery}, attempt {attempt})"
@@ -79,11 +83,11 @@ def line(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]
     def connect(function: Callable[..., None]) -> Callable[..., None]:
         @wraps(function)
         def write(**named: Any) -> None:
-            token = _announced.set((name, named))
+            token = _current_signal.set((name, named))
             try:
                 function(**named)
             finally:
-                _announced.reset(token)
+                _current_signal.reset(token)
 
         LINES[signal] = function
         signal.connect(write, weak=False, dispatch_uid=f"pgbus.log.{function.__name__}")

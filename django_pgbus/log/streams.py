@@ -12,79 +12,83 @@ from django_pgbus.tasks.execution import sentry
 
 @line(signals.stream_created)
 def _stream_created(*, stream: str, **kwargs: Any) -> None:
-    logger.info("The stream %s is new.", stream)
+    logger.info("Created stream %s.", stream)
 
 
 @line(signals.partitions_made)
 def _partitions_made(*, stream: str, count: int, **kwargs: Any) -> None:
-    logger.info("%d partitions of %s made.", count, stream)
+    logger.info("Created %d partitions for stream %s.", count, stream)
 
 
 @line(signals.partitions_dropped)
 def _partitions_dropped(*, stream: str, count: int, **kwargs: Any) -> None:
-    logger.info("%d partitions of %s dropped: past their retention.", count, stream)
+    logger.info("Dropped %d partitions of stream %s that were past their retention.", count, stream)
 
 
 @line(signals.group_created)
 def _group_created(*, stream: str, group: str, position: int, **kwargs: Any) -> None:
-    logger.info("The group %s/%s is new; it begins after position %d.", stream, group, position)
+    logger.info("Created consumer group %s/%s, starting after position %d.", stream, group, position)
 
 
 @line(signals.groups_followed)
 def _groups_followed(*, groups: str, **kwargs: Any) -> None:
-    logger.info("Follows %s.", groups)
+    logger.info("Running consumer groups: %s.", groups)
 
 
 @line(signals.groups_unknown)
 def _groups_unknown(*, pattern: str, known: Any, **kwargs: Any) -> None:
-    logger.warning("--streams %s names no group of this code; there is %s.", pattern, ", ".join(known) or "none at all")
+    logger.warning(
+        "--streams %s matches no declared consumer group. Declared groups: %s.", pattern, ", ".join(known) or "none"
+    )
 
 
 @line(signals.group_paused)
 def _group_paused(*, stream: str, group: str, paused: bool, by: str, **kwargs: Any) -> None:
-    logger.info("The group %s/%s is %s by %s.", stream, group, "paused" if paused else "resumed", by or "code")
+    logger.info("Consumer group %s/%s was %s by %s.", stream, group, "paused" if paused else "resumed", by or "code")
 
 
 @line(signals.group_rewound)
 def _group_rewound(*, stream: str, group: str, position: int, positions: int, by: str, **kwargs: Any) -> None:
     logger.warning(
-        "The group %s/%s is rewound to position %d by %s; %d positions come again.",
+        "Consumer group %s/%s was rewound to position %d by %s; %d positions will be handled again.",
         *(stream, group, position, by or "code", positions),
     )
 
 
 @line(signals.group_refused)
 def _group_refused(*, stream: str, group: str, reason: str, **kwargs: Any) -> None:
-    logger.error("The group %s/%s claims nothing: %s", stream, group, reason)
+    logger.error("Consumer group %s/%s is halted: %s", stream, group, reason)
 
 
 @line(signals.group_accepted)
 def _group_accepted(*, stream: str, group: str, **kwargs: Any) -> None:
-    logger.info("The group %s/%s claims again.", stream, group)
+    logger.info("Consumer group %s/%s is no longer halted.", stream, group)
 
 
 @line(signals.cursor_repaired)
 def _cursor_repaired(*, stream: str, group: str, claimed: int, committed: int, **kwargs: Any) -> None:
     logger.warning(
-        "The cursor of %s/%s has adopted the log as it is, at %d claimed and %d committed.",
+        "Repaired the cursor of %s/%s to match the stream: claimed up to %d, committed up to %d.",
         *(stream, group, claimed, committed),
     )
 
 
 @line(signals.range_handled)
 def _range_handled(*, stream: str, group: str, entries: int, failed: int, seconds: float, **kwargs: Any) -> None:
-    logger.debug("%s/%s: %d entries in %.3f s, %d failed.", stream, group, entries, seconds, failed)
+    logger.debug("%s/%s: handled %d entries in %.3f s, %d failed.", stream, group, entries, seconds, failed)
 
 
 @line(signals.range_lost)
 def _range_lost(*, stream: str, group: str, low: int, high: int, **kwargs: Any) -> None:
-    logger.warning("%s/%s has lost the lease of %d to %d; nothing was committed here.", stream, group, low + 1, high)
+    logger.warning(
+        "%s/%s: lost the lease on entries %d-%d; this worker did not commit them.", stream, group, low + 1, high
+    )
 
 
 @line(signals.range_reclaimed)
 def _range_reclaimed(*, stream: str, group: str, low: int, high: int, reclaims: int, **kwargs: Any) -> None:
     logger.warning(
-        "%s/%s handles %d to %d again, for the %d. time: its worker has ended or fallen silent.",
+        "%s/%s: reclaimed entries %d-%d (reclaim %d); the previous worker exited or missed its heartbeats.",
         *(stream, group, low + 1, high, reclaims),
     )
 
@@ -92,7 +96,7 @@ def _range_reclaimed(*, stream: str, group: str, low: int, high: int, reclaims: 
 @line(signals.range_taken_apart)
 def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: int, **kwargs: Any) -> None:
     logger.error(
-        "%s/%s: %d to %d has ended its workers again and again; each of its %d entries is tried alone now.",
+        "%s/%s: workers crashed repeatedly on entries %d-%d; retrying these %d entries one at a time.",
         *(stream, group, low + 1, high, count),
     )
 
@@ -100,7 +104,7 @@ def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: i
 @line(signals.entry_failed)
 def _entry_failed(*, stream: str, group: str, position: int, exception: str, delay: float, **kwargs: Any) -> None:
     logger.warning(
-        "%s/%s: entry %d failed with %s, again in %.1f s.",
+        "%s/%s: entry %d failed with %s. Next attempt in %.1f s.",
         stream,
         group,
         position,
@@ -114,7 +118,7 @@ def _entry_failed(*, stream: str, group: str, position: int, exception: str, del
 def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: str, **kwargs: Any) -> None:
     with sentry.reported_once(kwargs.get("exc_info"), {"stream": stream, "group": group, "position": position}):
         logger.error(
-            "%s/%s: entry %d failed with %s and is a dead letter.",
+            "%s/%s: entry %d failed with %s and was dead-lettered.",
             stream,
             group,
             position,
@@ -125,17 +129,22 @@ def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: s
 
 @line(signals.entries_redriven)
 def _entries_redriven(*, count: int, by: str, **kwargs: Any) -> None:
-    logger.info("%d dead entries are tried again, by %s.", count, by or "code")
+    logger.info("%d dead-lettered stream entries were redriven by %s.", count, by or "code")
 
 
 @line(signals.entries_discarded)
 def _entries_discarded(*, count: int, by: str, **kwargs: Any) -> None:
-    logger.info("%d failed entries were discarded by %s.", count, by or "code")
+    logger.info("%d failed stream entries were discarded by %s.", count, by or "code")
 
 
 @line(signals.route_broken)
 def _route_broken(*, handler: str, position: int, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("The route of %s failed for entry %d, which goes to @unrouted.", handler, position, exc_info=exception)
+    logger.error(
+        "The route_to function of %s failed; entry %d goes to the queue @unrouted.",
+        handler,
+        position,
+        exc_info=exception,
+    )
 
 
 @line(signals.key_broken)

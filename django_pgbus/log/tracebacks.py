@@ -1,4 +1,4 @@
-"""Put the traceback of a failure into the log, once."""
+"""Make sure that a failure's traceback is logged exactly once."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ from django_pgbus.tasks.listeners import asks_for_debug
 
 
 def with_traceback(traceback: str = "", exc_info: BaseException | None = None, **kwargs: Any) -> dict[str, Any]:
-    """Return the keyword arguments of a log call that shows the failure which a signal carries."""
+    """Return the keyword arguments that make a log call show the traceback from a signal."""
     return {"exc_info": exc_info, "extra": {"pgbus_traceback": traceback}}
 
 
 def django_reaches_our_handlers() -> bool:
-    """Return whether Django's line about a failed task is written everywhere that ours is."""
+    """Return whether Django's log line about a failed task reaches every destination of the pgbus logger."""
     ours, djangos = _destinations(logging.getLogger("django_pgbus")), _destinations(task_signals.logger)
     return bool(ours) and ours <= djangos
 
 
 def _destinations(logger: logging.Logger) -> set[int]:
-    """Return the identities of the streams, or else the handlers, that get an ERROR record of this logger."""
+    """Return the id() of each output stream that receives this logger's errors, or of the handler if it has no stream."""
     if not logger.isEnabledFor(logging.ERROR):
         return set()
     handlers: list[logging.Handler] = []

@@ -8,54 +8,67 @@ from typing import Any
 from django_pgbus import signals
 from django_pgbus.log.records import error_label, line, logger
 
+# Readable names for the `part` values that do not explain themselves. The log field keeps the original value.
+PART_LABELS = {
+    "heart": "heartbeat thread",
+    "consumer": "job fetch loop",
+    "follower": "stream consumer",
+    "deadlines": "timeout watcher",
+}
+
+
+def _part_label(part: str) -> str:
+    name, separator, rest = part.partition(" ")
+    return PART_LABELS.get(name, name) + separator + rest
+
 
 @line(signals.scrape_failed)
 def _scrape_failed(*, section: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.warning("Metrics are left out (%s): %s.", section or "the whole scrape", error_label(exception))
+    logger.warning("Could not collect metrics (%s): %s.", section or "the whole scrape", error_label(exception))
 
 
 @line(signals.database_lost)
 def _database_lost(*, part: str, exception: BaseException, **kwargs: Any) -> None:
     reason = next(iter(str(exception).strip().splitlines()), type(exception).__name__)
-    logger.warning("The %s lost the database (%s); trying again.", part, reason)
+    logger.warning("Database connection lost in the %s (%s); reconnecting.", _part_label(part), reason)
 
 
 @line(signals.database_back)
 def _database_back(*, part: str, seconds: float, **kwargs: Any) -> None:
-    logger.info("The database is back after %.1f s, for the %s too.", seconds, part)
+    logger.info("Database connection restored after %.1f s; the %s reconnected last.", seconds, _part_label(part))
 
 
 @line(signals.listener_deaf)
 def _listener_deaf(**kwargs: Any) -> None:
     logger.warning(
-        "Notifications do not arrive (a transaction pooler?); polling only. Set PGBUS['LISTEN_DATABASE'] to a "
-        "direct connection."
+        "Not receiving notifications; polling only. If the database is behind a transaction pooler, set "
+        "PGBUS['LISTEN_DATABASE'] to a direct connection."
     )
 
 
 @line(signals.listener_hears)
 def _listener_hears(**kwargs: Any) -> None:
-    logger.info("Notifications arrive again.")
+    logger.info("Receiving notifications again.")
 
 
 @line(signals.elected)
 def _elected(*, worker: Any, **kwargs: Any) -> None:
-    logger.info("Worker %s is the dispatcher now.", worker)
+    logger.info("Worker %s was elected dispatcher and now runs the maintenance sweeps.", worker)
 
 
 @line(signals.sweep_done)
 def _sweep_done(*, name: str, count: int, **kwargs: Any) -> None:
-    logger.log(logging.INFO if count else logging.DEBUG, "Sweep %s: %d.", name, count)
+    logger.debug("Maintenance sweep '%s' processed %d items.", name, count)
 
 
 @line(signals.sweep_failed)
 def _sweep_failed(*, name: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Sweep %s failed.", name, exc_info=exception)
+    logger.error("Maintenance sweep '%s' failed.", name, exc_info=exception)
 
 
 @line(signals.loop_failed)
 def _loop_failed(*, part: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("The %s failed and goes on.", part, exc_info=exception)
+    logger.error("Unexpected error in the %s; continuing.", _part_label(part), exc_info=exception)
 
 
 @line(signals.worker_started)
@@ -75,12 +88,12 @@ def _process_started(*, name: str, worker: Any, pid: int, **kwargs: Any) -> None
 
 @line(signals.process_not_started)
 def _process_not_started(*, name: str, exception: BaseException, restart: float, **kwargs: Any) -> None:
-    logger.error("Process %s could not be started (%s); again in %.1f s.", name, exception, restart)
+    logger.error("Process %s could not be started (%s); retrying in %.1f s.", name, exception, restart)
 
 
 @line(signals.process_recycled)
 def _process_recycled(*, reason: str, **kwargs: Any) -> None:
-    logger.info("This process is replaced: %s.", reason)
+    logger.info("Recycling this process: %s.", reason)
 
 
 @line(signals.process_ended)
@@ -88,24 +101,36 @@ def _process_ended(
     *, name: str, pid: int, code: int, ending: str, held: int, restart: float | None, **kwargs: Any
 ) -> None:
     level = logging.WARNING if ending in {"died", "timed out"} else logging.INFO
-    again = "" if restart is None else f" Again in {restart:.1f} s."
+    again = "" if restart is None else f" Restarting in {restart:.1f} s."
     logger.log(level, "Process %s (pid %d) %s, exit code %d, %d jobs held.%s", name, pid, ending, code, held, again)
 
 
 @line(signals.repair_failed)
 def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, **kwargs: Any) -> None:
-    reason = str(exception or "there was no time left").strip()
-    logger.error("%d jobs of %s wait for their leases to lapse: %s", count, worker, reason)
+    reason = str(exception or "the supervisor ran out of time").strip()
+    logger.error(
+        "Could not requeue %d jobs of worker %s; they will run again after their leases expire: %s",
+        count,
+        worker,
+        reason,
+    )
 
 
 @line(signals.stop_demanded)
 def _stop_demanded(*, level: Any, grace: float, **kwargs: Any) -> None:
-    logger.info("Stopping (%s); running jobs have %.0f s.", level.name.lower(), grace)
+    logger.info("Stopping (%s); running jobs have %.0f s to finish.", level.name.lower(), grace)
 
 
 @line(signals.worker_stalled)
 def _worker_stalled(*, name: str, pid: int, seconds: float, running: Any, stacks: str, **kwargs: Any) -> None:
-    logger.error("Process %s (pid %d) has been silent for %.0f s; jobs %s.\n%s", name, pid, seconds, running, stacks)
+    logger.error(
+        "Process %s (pid %d) has sent no heartbeat for %.0f s; running jobs: %s.\n%s",
+        name,
+        pid,
+        seconds,
+        running,
+        stacks,
+    )
 
 
 @line(signals.process_timed_out)
@@ -118,7 +143,7 @@ def _process_timed_out(*, name: str, pid: int, job: int | None, seconds: float, 
 
 @line(signals.worker_resumed)
 def _worker_resumed(*, name: str, pid: int, seconds: float, **kwargs: Any) -> None:
-    logger.warning("Process %s (pid %d) is back after %.0f s.", name, pid, seconds)
+    logger.warning("Process %s (pid %d) is responding again after %.0f s.", name, pid, seconds)
 
 
 @line(signals.migrations_unapplied)
@@ -129,4 +154,4 @@ def _migrations_unapplied(*, missing: Any, database: str, **kwargs: Any) -> None
 
 @line(signals.migrations_awaited)
 def _migrations_awaited(*, missing: Any, database: str, **kwargs: Any) -> None:
-    logger.warning("Waiting for migrations of %s: %s.", database, ", ".join(map(str, missing)))
+    logger.warning("Waiting for migrations on database %s: %s.", database, ", ".join(map(str, missing)))
