@@ -50,9 +50,6 @@ from django_pgbus.conf import database, get_settings, problems
 
 OLDEST_POSTGRES: Final = 15
 
-# Threads of a worker process beside those of its jobs that use the alias: completer, mover and sweeps.
-OWN_CONNECTIONS: Final = 3
-
 
 @register
 def check_settings(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
@@ -257,11 +254,12 @@ def _connections(alias: str) -> Iterator[CheckMessage]:
     if pool:
         options = pool if isinstance(pool, dict) else {}
         size = options.get("max_size") or options.get("min_size", 4)  # psycopg_pool's default
-        wanted = get_settings().THREADS + OWN_CONNECTIONS
+        # Each job thread can hold one pooled connection. The worker's internal threads bypass the pool.
+        wanted = get_settings().THREADS
         if size < wanted:
             yield Warning(
-                f"The pool of {alias!r} has at most {size} connections, but a worker process with "
-                f"{get_settings().THREADS} threads uses up to {wanted}. Jobs could time out waiting for a connection.",
+                f"The pool of {alias!r} has at most {size} connections, but a worker process runs {wanted} job "
+                "threads. Jobs could time out waiting for a connection.",
                 hint=f"Set OPTIONS['pool'] = {{'max_size': {wanted}}} or more, or lower PGBUS['THREADS'].",
                 id="pgbus.W008",
             )

@@ -70,8 +70,8 @@ def test_the_test_project_is_set_up_rightly():
     [
         ({"MAX_ATTEMPT": 3}, "Did you mean 'MAX_ATTEMPTS'?"),
         ({"POLL_INTERVAL": "soon"}, "PGBUS['POLL_INTERVAL'] must be a number of seconds or a timedelta"),
-        ({"VISIBILITY_TIMEOUT": 30, "BEAT_INTERVAL": 15}, "one late beat would let a running job run twice"),
-        (["nonsense"], "PGBUS is a list."),
+        ({"VISIBILITY_TIMEOUT": 30, "BEAT_INTERVAL": 15}, "one late heartbeat could make a job run twice"),
+        (["nonsense"], "PGBUS must be a dict, got list."),
     ],
 )
 def test_settings_that_cannot_be_read(settings, declared, message):
@@ -148,7 +148,7 @@ def test_options_of_the_backend(settings):
 
 def test_another_database_than_postgresql(monkeypatch):
     monkeypatch.setattr(connections["default"], "vendor", "sqlite")
-    assert "no PostgreSQL (sqlite)" in found()["pgbus.E002"]
+    assert "uses sqlite" in found()["pgbus.E002"]
 
 
 def test_psycopg_2(monkeypatch):
@@ -196,7 +196,7 @@ def test_listening_in_another_database(settings, alias):
 
 @pytest.mark.parametrize(
     ("pool", "complains"),
-    [(None, False), (True, True), ({"max_size": 5}, True), ({"min_size": 20}, False), ({"max_size": 13}, False)],
+    [(None, False), (True, True), ({"max_size": 9}, True), ({"min_size": 20}, False), ({"max_size": 10}, False)],
 )
 def test_a_pool_that_is_smaller_than_the_threads(alias, pool, complains):
     alias(OPTIONS={"pool": pool})
@@ -297,7 +297,7 @@ def test_missing_migrations():
     with connection.cursor() as cursor:
         cursor.execute("DELETE FROM django_migrations WHERE app = 'pgbus'")
     said = found(databases=["default"])
-    assert "from 0001_initial on" in said["pgbus.W010"]
+    assert "starting with 0001_initial" in said["pgbus.W010"]
     assert "manage.py migrate pgbus --database default" in said["pgbus.W010"]
 
 
