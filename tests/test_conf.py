@@ -50,7 +50,7 @@ def test_a_beat_longer_than_a_third_of_the_lease_is_refused():
 def test_an_unknown_name_gets_a_suggestion():
     assert "Did you mean 'MAX_ATTEMPTS'?" in complaint(MAX_ATEMPTS=3)
     assert "Did you mean 'THREADS'?" in complaint(threads=3)
-    assert "Known are" in complaint(ZZZZZZZZ=3)
+    assert "Valid settings" in complaint(ZZZZZZZZ=3)
 
 
 @pytest.mark.parametrize(
@@ -115,7 +115,7 @@ def test_all_faults_are_named_at_once():
 
 def test_it_has_to_be_a_dict():
     (found,) = problems(["THREADS"])
-    assert "PGBUS is a list." in found
+    assert "PGBUS must be a dict, got list." in found
 
 
 @pytest.mark.parametrize("declared", [{"THREADS": 0}, {"THREADS": "many"}])

@@ -264,7 +264,7 @@ def test_the_programs_that_made_the_data_are_used_again(folder, start_user, monk
         patched.setattr(embedded, "find_binaries", lambda: pytest.fail("looked for others"))
         assert EmbeddedPostgres(folder).binaries == made_by
     monkeypatch.setenv("PGBUS_PG_BIN", str(made_by.parent))
-    with pytest.raises(EmbeddedPostgresError, match="where there is no initdb"):
+    with pytest.raises(EmbeddedPostgresError, match="that folder has no initdb"):
         EmbeddedPostgres(folder)
     monkeypatch.undo()
 
@@ -318,5 +318,5 @@ def test_root_works_as_the_owner_of_the_folder(folder, start_user):
 
 def test_a_wrong_folder_of_programs_says_so(tmp_path, monkeypatch):
     monkeypatch.setenv("PGBUS_PG_BIN", str(tmp_path))
-    with pytest.raises(EmbeddedPostgresError, match="where there is no initdb"):
+    with pytest.raises(EmbeddedPostgresError, match="that folder has no initdb"):
         EmbeddedPostgres(tmp_path / "pg")

@@ -43,13 +43,13 @@ def test_a_failure_names_the_event_and_shows_the_masked_traceback(caplog):
 
 def test_a_dead_letter_that_was_not_run_any_more_tells_the_attempts_that_were(caplog):
     signals.task_dead_lettered.send(None, delivery=TASK, exception=None, reason="exhausted")
-    assert said(caplog) == [(logging.ERROR, "shop.tasks.pay #13 (delivery 1, attempt 5) is a dead letter: exhausted.")]
+    assert said(caplog) == [(logging.ERROR, "shop.tasks.pay #13 (delivery 1, attempt 5) was dead-lettered: exhausted.")]
 
 
-def test_an_event_for_nobody_is_a_warning_once_for_each_topic(caplog, monkeypatch):
+def test_an_event_without_subscribers_is_a_warning_once_for_each_topic(caplog, monkeypatch):
     caplog.set_level(logging.INFO, "django_pgbus")
-    monkeypatch.setattr(log.events, "_for_nobody", set())
-    monkeypatch.setattr(log.events, "MOST_TOPICS", 2)
+    monkeypatch.setattr(log.events, "_warned_topics", set())
+    monkeypatch.setattr(log.events, "MAX_WARNED_TOPICS", 2)
     for topic in ("a", "a", "b", "c", "a"):
         signals.event_unrouted.send(None, topic=topic, event_id=EVENT)
     assert [message.split()[3] for _, message in said(caplog)] == ["a", "b"]
@@ -65,7 +65,7 @@ def test_a_receiver_that_exits_ends_nobody_who_announces(caplog):
     finally:
         signals.sweep_done.disconnect(exits)
     assert [message for level, message in said(caplog) if level == logging.ERROR] == [
-        "The receiver of a signal failed and goes on."
+        "Unexpected error in the receiver of a signal; continuing."
     ]
 
 

@@ -1,24 +1,23 @@
 """
-Testing code that enqueues tasks.
+Helpers for testing code that uses tasks, events, streams and schedules.
 
-    run_enqueued()                          run what was enqueued, in the test's thread and transaction
-    assert_enqueued(task, args=[42])        and assert_not_enqueued: what waits to be run
-    enqueued(task)                          ... as a list of results
-    deliver_published()                     run the handlers of what was published
-    assert_published("orders.*", {...})     and assert_not_published: what was published
-    published("orders.#")                   ... as a list of events
-    consume_stream("ledger")                let the groups of a stream handle what was appended
-    fire_schedules(at=monday)               enqueue the slots that are due at that time
-    PgbusTestMixin                          the same as methods of a TestCase
-    pgbus_run_enqueued, pgbus_enqueued,     the same as fixtures of pytest
-    pgbus_deliver_published, pgbus_consume_stream, pgbus_fire_schedules
+    run_enqueued()                       run the enqueued jobs in the test's thread and transaction
+    assert_enqueued(task, args=[42])     assert that a job is waiting (or assert_not_enqueued)
+    enqueued(task)                       list the waiting jobs
+    deliver_published()                  run the handlers of the published events
+    assert_published("orders.*", {...})  assert that an event was published (or assert_not_published)
+    published("orders.#")                list the published events
+    consume_stream("ledger")             run a stream's consumer groups on its new entries
+    fire_schedules(at=monday)            enqueue the scheduled jobs that are due at that time
 
-All of it works in a `TestCase`, in a `TransactionTestCase` and with pytest-django. Tasks go through the claims,
-the execution and the settlements that a worker uses, on the connections of the test: none is closed or reset, and a
-task whose SQL failed leaves the test's transaction usable. What needs a worker is not covered: timeouts, leases,
-several tasks at once.
+PgbusTestMixin offers these functions as TestCase methods. The pytest fixtures are pgbus_run_enqueued, pgbus_enqueued,
+pgbus_deliver_published, pgbus_consume_stream and pgbus_fire_schedules.
 
-The names are imported when they are first asked for: pytest loads the plugin before Django is set up.
+The helpers work in a `TestCase`, in a `TransactionTestCase` and with pytest-django. They claim, run and settle jobs with the
+worker's code, but use the test's connections and never close or reset them. The test's transaction stays usable after a
+task's SQL fails. Timeouts, leases and concurrent jobs need a real worker.
+
+The names are imported lazily, because pytest loads the plugin before Django is set up.
 """
 
 from __future__ import annotations
@@ -81,7 +80,7 @@ __all__ = [
 ]
 
 
-def _home(name: str) -> str:
+def _module_of(name: str) -> str:
     if name.endswith("run_enqueued"):
         return "inline"
     if name.endswith("fire_schedules"):
@@ -94,7 +93,7 @@ def _home(name: str) -> str:
 def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = getattr(import_module(f"{__name__}.{_home(name)}"), name)
+    value = getattr(import_module(f"{__name__}.{_module_of(name)}"), name)
     globals()[name] = value
     return value
 

@@ -1,4 +1,4 @@
-"""What was enqueued and waits: as a list, as assertions, and as methods of a TestCase."""
+"""List the jobs that are waiting to run, and make assertions about them."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from django_pgbus.testing.inline import run_enqueued
 from django_pgbus.testing.schedules import fire_schedules
 from django_pgbus.testing.streams import consume_stream
 
-SHOWN: Final = 10
+MAX_LISTED: Final = 10
 
 
 def enqueued(task: AnyTask | str | None = None) -> list[AnyTaskResult]:
     """
-    Return the results of what waits to be run, oldest first: ready, delayed, parked, or to be tried again.
+    Return the task results of all waiting jobs, oldest first. This includes delayed and parked jobs, and retries.
 
-    `task` is a task or its path; None is all.
+    Pass a task or its dotted path to list only the jobs of that task.
     """
     path = task.module_path if isinstance(task, Task) else task
     return [results.stored(row, DEFAULT_TASK_BACKEND_ALIAS) for row in sql.WAITING.rows(task=path)]
@@ -40,10 +40,10 @@ def assert_enqueued(
     count: int | None = None,
 ) -> list[AnyTaskResult]:
     """
-    Assert that a task waits to be run, and return the results of those that match.
+    Assert that a job of `task` is waiting to run, and return the task results of the matching jobs.
 
-    `args` and `kwargs` are compared as the worker will see them (tuples as lists); what is None may be anything. `count`
-    is how many have to match; None is one or more.
+    `args` and `kwargs` are compared after a JSON round trip, so tuples equal lists. A filter that is None matches every
+    job. `count` is the exact number of matches to expect. By default, at least one job must match.
     """
     found = _matching(task, args, kwargs, queue)
     if len(found) == count or (count is None and found):
@@ -62,7 +62,7 @@ def assert_not_enqueued(
     kwargs: Mapping[str, Any] | None = None,
     queue: str | None = None,
 ) -> None:
-    """Assert that a task does not wait to be run; the rest as in assert_enqueued()."""
+    """Assert that no matching job is waiting to run. The arguments are those of assert_enqueued()."""
     if found := _matching(task, args, kwargs, queue):
         raise AssertionError(
             f"{_described(task, args, kwargs, queue)} is enqueued {times_of(len(found))}." + _waiting()
@@ -70,7 +70,7 @@ def assert_not_enqueued(
 
 
 class PgbusTestMixin:
-    """The functions of this package as methods, for a TestCase or a TransactionTestCase."""
+    """Offer the test helpers as methods of a TestCase or TransactionTestCase."""
 
     run_enqueued = staticmethod(run_enqueued)
     enqueued = staticmethod(enqueued)
@@ -114,13 +114,13 @@ def _described(
 
 
 def _waiting() -> str:
-    """Return what waits, as lines below a message; sensitive arguments are masked."""
+    """List the waiting jobs for a failure message, with sensitive arguments masked."""
     waiting = enqueued()
     if not waiting:
-        return " Nothing waits."
-    lines = [_line(result) for result in waiting[:SHOWN]]
-    if len(waiting) > SHOWN:
-        lines.append(f"and {len(waiting) - SHOWN} more")
+        return " No jobs are waiting."
+    lines = [_line(result) for result in waiting[:MAX_LISTED]]
+    if len(waiting) > MAX_LISTED:
+        lines.append(f"and {len(waiting) - MAX_LISTED} more")
     return "".join(f"\n    {line}" for line in ["Waiting:", *lines])
 
 

@@ -1,4 +1,4 @@
-"""What was published: delivered to its handlers in the test, listed, and asserted."""
+"""Deliver published events to their handlers in a test, list them, and make assertions about them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.inline import run_all
 from django_pgbus.worker.config import Capsule
 
-SHOWN: Final = 10
+MAX_LISTED: Final = 10
 
 
 class _Anything:
@@ -40,9 +40,10 @@ ANYTHING: Final = _Anything()
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delivered:
     """
-    One run of a handler: its path, what it got, and what it raised or None.
+    One run of a handler.
 
-    That is an event, or the entry of a stream that was routed into a queue.
+    `handler` is the handler's dotted path. `event` is the event, or the routed stream entry, that it received. `error` is
+    the exception that it raised, or None.
     """
 
     handler: str
@@ -58,10 +59,11 @@ def deliver_published(
     raise_failures: bool = True,
 ) -> list[Delivered]:
     """
-    Run the handlers of what was published or routed, and of what they publish; return one item for each run, in order.
+    Run the handlers of published events and routed stream entries. Return one item per run, in order.
 
-    `queues` names queues of events or patterns, with or without their @ (None: all). The rest as in run_enqueued(), which
-    runs the tasks that handlers enqueue.
+    Events that the handlers publish are delivered too, but jobs that they enqueue need run_enqueued(). `queues` selects
+    event queues by name or pattern, with or without the leading @, and defaults to all. The other arguments are those of
+    run_enqueued().
     """
     names = (queues,) if isinstance(queues, str) else (ANY_EVENT_QUEUE,) if queues is None else tuple(queues)
     wanted = Capsule(queues=tuple(f"@{name.removeprefix('@')}" for name in names), threads=1)
@@ -83,9 +85,9 @@ def _subject_of(delivery: Delivery) -> Event | Entry:
 
 def published(pattern: str = "#") -> list[Event]:
     """
-    Return the events whose topic matches and that some handler got or gets, each once, oldest first.
+    Return the published events whose topic matches `pattern`, oldest first. Events without subscribers are not listed.
 
-    `attempt` tells how often its first handler has run.
+    Each event appears once. Its `attempt` is the number of times that its first handler has run.
     """
     compiled(pattern)
     found: dict[Any, Event] = {}
@@ -105,13 +107,13 @@ def published(pattern: str = "#") -> list[Event]:
 
 def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None = None) -> list[Event]:
     """
-    Assert that an event was published whose topic matches, and return those that match.
+    Assert that an event with a matching topic was published, and return the matching events.
 
-    `payload` is compared as the handlers see it; left out it may be anything, and then events count too that no handler
-    got. `count` is how many have to match; None is one or more.
+    `payload` is compared after a JSON round trip. If it is omitted, any payload matches, and events without subscribers
+    count too. `count` is the exact number of matches to expect. By default, at least one event must match.
     """
-    found, lost = _matching(pattern, payload)
-    times = len(found) + lost
+    found, unrouted = _matching(pattern, payload)
+    times = len(found) + unrouted
     if times == count or (count is None and times):
         return found
     raise AssertionError(
@@ -122,9 +124,9 @@ def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None
 
 
 def assert_not_published(pattern: str, payload: Any = ANYTHING) -> None:
-    """Assert that no event was published whose topic matches; the rest as in assert_published()."""
-    found, lost = _matching(pattern, payload)
-    if times := len(found) + lost:
+    """Assert that no matching event was published. The arguments are those of assert_published()."""
+    found, unrouted = _matching(pattern, payload)
+    if times := len(found) + unrouted:
         raise AssertionError(
             f"{_described(pattern, payload)} was published {times_of(times)}." + _all_published(pattern)
         )
@@ -133,22 +135,22 @@ def assert_not_published(pattern: str, payload: Any = ANYTHING) -> None:
 @contextmanager
 def subscribed(pattern: str = "#") -> Iterator[None]:
     """
-    Subscribe a handler that does nothing, for a block: of events that nobody else gets the payload is kept then.
+    Subscribe a no-op handler inside a `with` block, so that the payloads of events without subscribers are stored.
 
-    It counts in what publish() returns.
+    The handler is included in the count that publish() returns.
     """
-    subscriptions.declare([replace(_NOBODY, patterns=(compiled(pattern).text,))])
+    subscriptions.declare([replace(_NOOP_HANDLER, patterns=(compiled(pattern).text,))])
     try:
         yield
     finally:
-        subscriptions.unbind(_NOBODY.path)
+        subscriptions.unbind(_NOOP_HANDLER.path)
 
 
 def nobody(event: Event) -> None:
-    """Do nothing: the handler of `subscribed`."""
+    """Ignore the event. This is the handler that subscribed() registers."""
 
 
-_NOBODY: Final = Handler(
+_NOOP_HANDLER: Final = Handler(
     path=f"{__name__}.{nobody.__name__}",
     target=nobody,
     patterns=(),
@@ -157,14 +159,14 @@ _NOBODY: Final = Handler(
     idempotent=False,
     policy=Policy(max_attempts=1),
 )
-handlers.handlers[_NOBODY.path] = _NOBODY
+handlers.handlers[_NOOP_HANDLER.path] = _NOOP_HANDLER
 
 
 def declare_subscriptions() -> int:
     """
-    Write the subscriptions of all `handlers` modules and of what else has been declared, and return how many there are.
+    Import the `handlers` modules, store all declared subscriptions, and return their number.
 
-    `migrate` has done it in a test database; this is for handlers declared in a test, and for emptied tables.
+    `migrate` already does this for the test database. Call it after declaring a handler in a test or emptying the tables.
     """
     handlers.autodiscover()
     return subscriptions.declare()
@@ -177,7 +179,7 @@ aassert_not_published = sync_to_async(assert_not_published, thread_sensitive=Tru
 
 
 def _matching(pattern: str, payload: Any) -> tuple[list[Event], int]:
-    """Return the events that match, and of how many more nothing but the topic is known."""
+    """Return the matching events, and the number of further matches that had no subscriber and were only counted."""
     events = published(pattern)
     if payload is ANYTHING:
         return events, sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
@@ -191,11 +193,11 @@ def _described(pattern: str, payload: Any) -> str:
 
 def _all_published(pattern: str) -> str:
     events = published()
-    lines = [f"{event.topic}: {event.payload!r}" for event in events[:SHOWN]]
-    if len(events) > SHOWN:
-        lines.append(f"and {len(events) - SHOWN} more")
+    lines = [f"{event.topic}: {event.payload!r}" for event in events[:MAX_LISTED]]
+    if len(events) > MAX_LISTED:
+        lines.append(f"and {len(events) - MAX_LISTED} more")
     for row in sql.UNROUTED.rows():
-        lines.append(f"{row.topic}: {times_of(row.events)}, for nobody, so its payload is not kept")
+        lines.append(f"{row.topic}: {times_of(row.events)}, without subscribers, so the payload was not stored")
     if not lines:
         return " Nothing was published."
     return "".join(f"\n    {line}" for line in ["Published:", *lines])

@@ -1,4 +1,4 @@
-"""Running what was enqueued: in the test's thread, on its connections and in its transaction."""
+"""Run enqueued jobs in the test's thread, on its connections and in its transaction."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from django_pgbus.testing import sql
 from django_pgbus.worker.config import Capsule
 
 T = TypeVar("T")
-MOST_BATCHES: Final = 1000
+MAX_BATCHES: Final = 1000
 
 
 def run_enqueued(
@@ -39,16 +39,18 @@ def run_enqueued(
     raise_failures: bool = True,
 ) -> list[AnyTaskResult]:
     """
-    Run what was enqueued, and what that enqueues in turn; return one result per task, in the order they ran.
+    Run the enqueued jobs, including those that they enqueue. Return one task result per job, in the order they ran.
 
-    `queues` names queues or patterns of `runworker` (None: all), in the order a worker would look. Paused queues are
-    left alone. `include_delayed` runs what is not due yet too, the next due first, retries among it. A failed attempt is
-    stored as a worker would store it; then its exception is raised, the rest stays in the line. With
-    `raise_failures=False` everything runs and the results tell. More than `limit` runs are an AssertionError.
+    `queues` selects queues by name or pattern, in order of precedence as for `runworker`, and defaults to all. Paused
+    queues are skipped. With `include_delayed=True`, delayed jobs and retries run too, earliest first.
+
+    A failed attempt is recorded as a worker would record it. Its exception is then raised, and the remaining jobs stay
+    enqueued. With `raise_failures=False`, all jobs run and the results show the failures. Raises AssertionError if more
+    than `limit` runs are needed.
     """
     ran: dict[int, None] = {}
     for delivery, _ in run_all(
-        _wanted(queues),
+        _task_queues(queues),
         f"run_enqueued() has run {limit} tasks",
         include_delayed=include_delayed,
         limit=limit,
@@ -79,42 +81,42 @@ async def arun_enqueued(
 def run_all(
     wanted: Capsule, caller: str, *, include_delayed: bool, limit: int, raise_failures: bool
 ) -> Iterator[tuple[Delivery, BaseException | None]]:
-    """Run what waits in these queues until nothing is left, and yield each delivery with what made it fail."""
-    executor = _Inline()
+    """Run the jobs in these queues until none is left. Yield each delivery with its exception, or None if it had none."""
+    executor = _InlineExecutor()
     for count in itertools.count():
         delivery = _claim_next(wanted, executor.worker)
-        if delivery is None and _move(wanted, include_delayed=include_delayed):
+        if delivery is None and _move_due_jobs(wanted, include_delayed=include_delayed):
             delivery = _claim_next(wanted, executor.worker)
         if delivery is None:
             break
         if count >= limit:
             lifecycle.hand_back([delivery.token])
             raise AssertionError(
-                f"{caller} and {delivery.task} waits still. Does it bring itself about? Else pass a higher limit."
+                f"{caller} and {delivery.task} is still waiting. If it does not trigger itself, pass a higher limit."
             )
         if delivery.constraints is not None and not lifecycle.pick_up([delivery]).taken:
-            continue  # parked once more, or dropped since another holds its key, or skipped
+            continue  # The job was parked again, dropped because its key is held, or skipped as a duplicate.
         error = executor.run_and_settle(delivery)
         if error is not None and (raise_failures or isinstance(error, KeyboardInterrupt)):
             raise error
         yield delivery, error
 
 
-def _wanted(queues: str | Sequence[str] | None) -> Capsule:
+def _task_queues(queues: str | Sequence[str] | None) -> Capsule:
     names = (queues,) if isinstance(queues, str) else (ANY_QUEUE,) if queues is None else tuple(queues)
     if events := [name for name in names if name.startswith(EVENT_QUEUE)]:
-        raise ValueError(f"{events[0]!r} holds events: deliver_published() runs their handlers.")
+        raise ValueError(f"{events[0]!r} holds events, not tasks. Use deliver_published() to run their handlers.")
     return Capsule(queues=names, threads=1)
 
 
 def _claim_next(wanted: Capsule, worker: uuid.UUID) -> Delivery | None:
     """
-    Claim what a worker with one thread would run next, or return None.
+    Claim the job that a single-threaded worker would run next, or return None.
 
-    Who there is room for is let in before, and the line is looked at afresh each time, from its beginning: both are
-    otherwise done after a commit, and in a TestCase there is none.
+    Each call first promotes parked jobs, and then scans the queues from the start. A worker relies on commit hooks for
+    both, but a TestCase never commits.
     """
-    _let_in()
+    _promote_and_finish_batches()
     paused = {row.queue for row in sql.PAUSED.rows()}
     used = [Level(*row) for row in queues_sql.FIND_LEVELS.rows()]
     order = {queue: place for place, queue in enumerate(wanted.choose(level.queue for level in used))}
@@ -128,8 +130,12 @@ def _claim_next(wanted: Capsule, worker: uuid.UUID) -> Delivery | None:
     return claimed[0] if claimed else None
 
 
-def _move(wanted: Capsule, *, include_delayed: bool) -> bool:
-    """Move what is due into the line, or what would be due next; return whether there was anything to look at."""
+def _move_due_jobs(wanted: Capsule, *, include_delayed: bool) -> bool:
+    """
+    Move due jobs to their queues, and with `include_delayed` also the next job that will be due.
+
+    Return whether any of the queues had delayed jobs.
+    """
     paused = {row.queue for row in sql.PAUSED.rows()}
     waiting = {
         row.queue for find in (queues_sql.FIND_DELAYED_QUEUES, limits_sql.FIND_DUE_QUEUES) for row in find.rows()
@@ -143,9 +149,9 @@ def _move(wanted: Capsule, *, include_delayed: bool) -> bool:
     return True
 
 
-def _let_in() -> None:
-    """Promote whoever is parked and has room, and finish the batches whose members have ended."""
-    if batches := counts.unfinished(0, MOST_BATCHES):
+def _promote_and_finish_batches() -> None:
+    """Finish the batches whose jobs have all ended, and promote the parked jobs whose slot or key is free."""
+    if batches := counts.unfinished(0, MAX_BATCHES):
         lifecycle.finish_batches(batches)
     if waited_for := sql.WAITED_FOR.rows():
         semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
@@ -155,8 +161,8 @@ def _let_in() -> None:
 # --- running ------------------------------------------------------------------------------------------
 
 
-class _Inline(Executor):
-    """The worker's executor, for a thread that may be in a transaction which has to live on."""
+class _InlineExecutor(Executor):
+    """The worker's executor, adapted so that the test's open transaction survives each job."""
 
     def __init__(self) -> None:
         self.worker = uuid.uuid4()
@@ -164,7 +170,7 @@ class _Inline(Executor):
         self._raised: BaseException | None = None
 
     def run_and_settle(self, delivery: Delivery) -> BaseException | None:
-        """Run one delivery and store what it came to; return what made the attempt fail, or None."""
+        """Run one delivery and store its outcome. Return the exception that failed the attempt, or None."""
         self._raised = None
         prepared: Any = self.prepare(delivery)
         outcome: Outcome = prepared.sync() if isinstance(prepared, Run) else prepared
@@ -180,7 +186,7 @@ class _Inline(Executor):
     def _call(self, run: Run) -> Any:
         function = run.runnable.func
         if run.runnable.is_async:
-            # What async code does with the ORM comes back to this thread, and so to the connections of the test.
+            # async_to_sync runs the task's ORM calls in this thread, so they use the test's connections.
             function = async_to_sync(function)
         positional = run.runnable.positional(run.call)
         return kept_apart(lambda: function(*positional, **run.call.kwargs))
@@ -193,16 +199,16 @@ class _Inline(Executor):
 
     @staticmethod
     def _settled_before(run: Run) -> bool:
-        # Finding out takes a fresh connection, and the transaction of the test would go with the old one.
+        # This check reconnects to the database, which would destroy the test's transaction.
         return not connections[database()].in_atomic_block and Executor._settled_before(run)
 
 
 def kept_apart(call: Callable[[], T]) -> T:
     """
-    Return what `call` returns, keeping the damage it does from the transactions this thread is in.
+    Run `call` inside a savepoint of each open transaction, so that an SQL error cannot break the test's transactions.
 
-    Each is given a savepoint. What `call` wrote stays, also when it raises, as it would in a worker; only where its SQL
-    failed does PostgreSQL leave no choice but to go back.
+    As in a worker, the writes of `call` are kept even if it raises. They are rolled back only after an SQL error, when
+    PostgreSQL requires it.
     """
     inside = [connection for connection in connections.all(initialized_only=True) if connection.in_atomic_block]
     value: Any = None
@@ -210,7 +216,7 @@ def kept_apart(call: Callable[[], T]) -> T:
     with ExitStack() as savepoints:
         for connection in inside:
             block: Any = transaction.atomic(using=connection.alias)
-            block._from_testcase = True  # a worker has no transaction open: `atomic(durable=True)` is allowed in it
+            block._from_testcase = True  # Allow `atomic(durable=True)`, which works in a worker.
             savepoints.enter_context(block)
         try:
             value = call()
@@ -220,8 +226,8 @@ def kept_apart(call: Callable[[], T]) -> T:
             if _is_broken(connection):
                 connection.set_rollback(True)
                 error = error or TransactionManagementError(
-                    "The task caught an error of the database that ended the transaction of the test, so what it wrote "
-                    "is gone. Wrap the statement that may fail in atomic(), or use a TransactionTestCase."
+                    "The task caught a database error that aborted the test's transaction, so its writes were rolled "
+                    "back. Wrap the statement that may fail in atomic(), or use a TransactionTestCase."
                 )
     if error is not None:
         raise error

@@ -1,7 +1,7 @@
 """
-Fixtures of pytest, found through the entry point `pytest11`.
+The pytest fixtures, registered through the `pytest11` entry point.
 
-pytest loads this before Django is set up, and in projects that never use it: nothing is imported until asked for.
+pytest loads this module before Django is set up, even in projects that do not use it, so the fixtures import lazily.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import pytest
 
 @pytest.fixture
 def pgbus_run_enqueued(db: None) -> Callable[..., Any]:
-    """Return `run_enqueued`: runs what was enqueued, in the transaction of the test."""
+    """Return `run_enqueued`, which runs the enqueued jobs in the test's transaction."""
     from django_pgbus.testing import run_enqueued
 
     return run_enqueued
@@ -22,7 +22,7 @@ def pgbus_run_enqueued(db: None) -> Callable[..., Any]:
 
 @pytest.fixture
 def pgbus_enqueued(db: None) -> Callable[..., Any]:
-    """Return `enqueued`: the results of what waits to be run."""
+    """Return `enqueued`, which lists the jobs that are waiting to run."""
     from django_pgbus.testing import enqueued
 
     return enqueued
@@ -30,7 +30,7 @@ def pgbus_enqueued(db: None) -> Callable[..., Any]:
 
 @pytest.fixture
 def pgbus_deliver_published(db: None) -> Callable[..., Any]:
-    """Return `deliver_published`: runs the handlers of what was published, in the transaction of the test."""
+    """Return `deliver_published`, which runs the handlers of published events in the test's transaction."""
     from django_pgbus.testing import deliver_published
 
     return deliver_published
@@ -38,7 +38,7 @@ def pgbus_deliver_published(db: None) -> Callable[..., Any]:
 
 @pytest.fixture
 def pgbus_consume_stream(db: None) -> Callable[..., Any]:
-    """Return `consume_stream`: lets the groups of a stream handle what was appended, in the transaction of the test."""
+    """Return `consume_stream`, which runs a stream's consumer groups in the test's transaction."""
     from django_pgbus.testing import consume_stream
 
     return consume_stream

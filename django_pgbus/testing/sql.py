@@ -1,8 +1,8 @@
-"""What the assertions read."""
+"""The SQL statements of the test helpers."""
 
 from django_pgbus.postgres import Statement
 
-# The columns of `tasks.sql.FIND`, for all tasks that wait: in the line and not claimed, among the delayed, or parked.
+# All waiting jobs (ready, delayed or parked), with the same columns as the query that loads a task result.
 WAITING = Statement(
     sql="""
     SELECT 'ready' AS state, message.id, message.queue, message.priority, message.task, message.backend,
@@ -30,7 +30,7 @@ WAITING = Statement(
     """
 )
 
-# Every copy of every event, wherever it is, oldest event first; the copies of one event follow one another.
+# Each handler's copy of each event, in any state. The oldest event comes first, and its copies are adjacent.
 PUBLISHED = Statement(
     sql="""
     SELECT copy.event_id, copy.topic, copy.payload, copy.enqueued_at, copy.attempts
@@ -43,12 +43,12 @@ PUBLISHED = Statement(
         UNION ALL
         SELECT id, event_id, topic, payload::text, enqueued_at, attempts FROM pgbus_dead_letters
     ) AS copy
-    WHERE strpos(copy.topic, '/') = 0 -- those of entries have one: STREAM/GROUP
+    WHERE strpos(copy.topic, '/') = 0 -- Exclude routed stream entries, whose topic is STREAM/GROUP.
     ORDER BY min(copy.id) OVER (PARTITION BY copy.event_id), copy.id
     """
 )
 
-# Nothing is kept of an event without a handler but how often there was one of its topic.
+# Events without subscribers are not stored. They are only counted by topic.
 UNROUTED = Statement(
     sql="""
     SELECT counted.name AS topic, sum(counted.amount)::int AS events
@@ -67,7 +67,7 @@ PAUSED = Statement(
     """
 )
 
-# In a TestCase nothing is committed, so nobody looks: whoever runs the tasks has to.
+# The keys that parked jobs wait for. A TestCase never commits, so run_enqueued() must promote these jobs itself.
 WAITED_FOR = Statement(
     sql="""
     SELECT DISTINCT parked.waits_for, parked.key
@@ -76,7 +76,7 @@ WAITED_FOR = Statement(
     """
 )
 
-# Time does not pass in a test: the task that would be due next is due now.
+# The job that will be due next. A test cannot wait for it, so `include_delayed` makes it due now.
 NEXT_DUE = Statement(
     sql="""
     SELECT waiting.place, waiting.id
@@ -115,7 +115,7 @@ MAKE_PARKED_DUE = Statement(
     locks=("blocked_executions",),
 )
 
-# The failed entries of a group.
+# Make the failed entries of a consumer group due for their retry now.
 MAKE_ENTRIES_DUE = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions AS exception

@@ -151,7 +151,7 @@ def test_sentry_hears_of_a_task_that_could_not_even_be_called(sentry):
     execute_sql("UPDATE pgbus_messages SET task = %s, attempts = 4", [f"{traced.__name__}.nowhere"])
     run_enqueued(raise_failures=False)
     (issue,) = sent("event")
-    assert issue["logentry"]["message"] == "%s is a dead letter: %s."
+    assert issue["logentry"]["message"] == "%s was dead-lettered: %s."
     assert issue["extra"]["pgbus"]["task"] == f"{traced.__name__}.nowhere"
 
 

@@ -35,7 +35,7 @@ AWAY = float(os.environ.get("PGBUS_TEST_AWAY", "6"))  # seconds; 20 now and then
 
 def lost(worker: RunWorker) -> list[str]:
     """Return which parts of a worker said that they lost the database."""
-    lines = [line for line in worker.log.splitlines() if " lost the database" in line]
+    lines = [line for line in worker.log.splitlines() if "Database connection lost" in line]
     return [line.partition(" The ")[2].partition(" lost")[0] for line in lines]
 
 
@@ -153,7 +153,7 @@ def test_a_lost_listening_session_is_replaced_and_what_was_missed_is_looked_for(
         f"from enqueue to run, heard again: median {sorted(delays)[10] * 1000:.1f} ms, worst {max(delays) * 1000:.0f} ms"
     )
     assert sorted(delays)[10] < 0.5
-    assert worker.log.count("The listener lost the database") == 1
+    assert worker.log.count("Database connection lost in the listener") == 1
     assert worker.stop() == 0
 
 
@@ -183,7 +183,7 @@ def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runwo
     tasks.note.enqueue("early")
     server.stop()
     worker = runworker_there()
-    worker.until_logged("lost the database")
+    worker.until_logged("Database connection lost")
     server.start()
     until(lambda: runs("early"))
     assert worker.stop() == 0
@@ -193,5 +193,5 @@ def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runwo
 def test_a_worker_that_waits_for_its_database_obeys(server, runworker_there):
     server.stop()
     worker = runworker_there()
-    worker.until_logged("lost the database")
+    worker.until_logged("Database connection lost")
     assert worker.stop(15) == 0

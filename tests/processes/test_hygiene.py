@@ -207,5 +207,5 @@ def test_what_the_database_sets_for_every_session_disturbs_no_worker(runworker, 
         until(lambda: time.monotonic() > rested)  # noqa: B023
     assert execute("SELECT max(attempts) FROM pgbus_archive") == [(1,)]
     assert worker.children() == children
-    assert [line for line in worker.log.splitlines() if " lost the database" in line or "goes on" in line] == []
+    assert [line for line in worker.log.splitlines() if "connection lost" in line or "; continuing" in line] == []
     assert worker.stop() == 0

@@ -21,7 +21,7 @@ def test_after_so_many_jobs_a_process_is_replaced_and_nothing_is_lost_or_doubled
     assert execute("SELECT name FROM process_test_runs GROUP BY name HAVING count(*) <> 1") == []
     assert value("SELECT count(DISTINCT name) FROM process_test_runs") == 600
     assert value("SELECT max(attempts) FROM pgbus_archive") == 1
-    replaced = worker.log.count("This process is replaced: ")
+    replaced = worker.log.count("Recycling this process: ")
     print(f"600 jobs in {value('SELECT count(DISTINCT pid) FROM process_test_runs')} processes, {replaced} replaced")
     assert replaced >= 2
     assert " died" not in worker.log
@@ -48,7 +48,7 @@ def test_a_job_that_runs_when_its_process_is_to_be_replaced_is_waited_for_beyond
     long = tasks.holds.enqueue("long", 5)
     until(lambda: runs("long", "began"))
     enqueue_many(tasks.nothing, [((n,), {}) for n in range(20)])
-    worker.until_logged("This process is replaced")
+    worker.until_logged("Recycling this process")
     until(lambda: is_archived(long.id))
     assert (runs("long"), archived(long.id)["attempts"], archived(long.id)["delivery"]) == (2, 1, 1)
     until(lambda: worker.children() and worker.children() != children)
@@ -61,6 +61,6 @@ def test_a_process_that_waits_to_be_replaced_obeys(runworker):
     tasks.holds.enqueue("long", 600)
     until(lambda: runs("long", "began"))
     enqueue_many(tasks.nothing, [((n,), {}) for n in range(20)])
-    worker.until_logged("This process is replaced")
+    worker.until_logged("Recycling this process")
     assert worker.stop(15) == 0
     assert value("SELECT attempts FROM pgbus_messages") == 0

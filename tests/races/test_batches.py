@@ -270,7 +270,7 @@ def test_a_batch_that_cannot_be_finished_keeps_no_other_from_its_end(caplog):
         succeed(*deliveries, *more)
     execute("UPDATE pgbus_batches SET callbacks = '[]' WHERE id = %s", [broken.id])
     assert BatchEnder().sweep() == 1
-    assert f"Batch {broken.id} could not be finished" in caplog.text
+    assert f"Could not finish batch {broken.id};" in caplog.text
     assert (broken.progress().finished_at, whole.progress().finished_at is None) == (None, False)
 
 

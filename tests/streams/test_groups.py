@@ -79,11 +79,11 @@ def test_a_worker_says_what_it_follows_and_what_it_does_not_find(caplog):
     unknown, _keep = heard(signals.groups_unknown)
     with caplog.at_level(logging.INFO, "django_pgbus"):
         run_burst(streams=("ledger/*", "ledger/nonesuch", "legder/*"))
-    known = "there is ledger/balances, ledger/mail, orders/totals."
+    known = "Declared groups: ledger/balances, ledger/mail, orders/totals."
     assert said(caplog) == [
-        ("INFO", "Follows ledger/balances, ledger/mail."),
-        ("WARNING", f"--streams ledger/nonesuch names no group of this code; {known}"),
-        ("WARNING", f"--streams legder names no group of this code; {known}"),
+        ("INFO", "Running consumer groups: ledger/balances, ledger/mail."),
+        ("WARNING", f"--streams ledger/nonesuch matches no declared consumer group. {known}"),
+        ("WARNING", f"--streams legder matches no declared consumer group. {known}"),
     ]
     assert [call["pattern"] for call in unknown] == ["ledger/nonesuch", "legder"]
 
@@ -93,4 +93,4 @@ def test_a_worker_of_all_groups_says_nothing_where_there_are_none(caplog):
         run_burst(streams=("*/*",))
         assert said(caplog) == []
         run_burst(streams=("legder/*",))
-    assert said(caplog) == [("WARNING", "--streams legder names no group of this code; there is none at all.")]
+    assert said(caplog) == [("WARNING", "--streams legder matches no declared consumer group. Declared groups: none.")]

@@ -61,7 +61,7 @@ def test_a_long_line_is_cut():
 
 
 def test_nothing_waits():
-    with pytest.raises(AssertionError, match=r"not at all\. Nothing waits\."):
+    with pytest.raises(AssertionError, match=r"not at all\. No jobs are waiting\."):
         assert_enqueued(tasks.note)
     assert enqueued() == []
 

@@ -110,7 +110,7 @@ class InATestCase(_Clean, TestCase):
             assert_published("nobody.hears")
         assert publish("nobody.hears", 1) == 0
         assert assert_published("nobody.*", count=1) == []
-        with pytest.raises(AssertionError, match=r"nobody\.hears: once, for nobody"):
+        with pytest.raises(AssertionError, match=r"nobody\.hears: once, without subscribers"):
             assert_published("nobody.hears", 1)
 
     def test_a_subscription_for_a_block_keeps_the_payload(self) -> None:
