@@ -87,7 +87,7 @@ queue_resumed = Signal()  # queue, by
 # A job was dropped because the job or batch with the id `holder` has its uniqueness key. `policy` is "discard" or "log".
 job_not_unique = Signal()  # task, key, holder, policy
 
-# A job was dropped at enqueue because its concurrency limit is reached and has on_conflict="discard".
+# A job was dropped at enqueue because its concurrency limit was reached and on_conflict is "discard".
 limit_reached = Signal()  # task, key, limit
 
 # Jobs were parked to wait for a concurrency slot or a uniqueness key.

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """
-Write the pages that are taken from the code.
+Generate the reference pages from the code.
 
-    python docs/generate.py            write them
-    python docs/generate.py --check    write nothing, exit with 1 if a page is not what the code says
+    python docs/generate.py            write the pages
+    python docs/generate.py --check    write nothing, and exit with 1 if a page is out of date
 
-`tests/docs/test_generated.py` does the check. A page that is wrong is corrected where it comes from.
+`tests/docs/test_generated.py` runs the same check. To correct a page, edit the source that its first line names.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ PACKAGE = ROOT / "django_pgbus"
 
 ACCEPTS = {
     "duration": "seconds or timedelta",
-    "count": "whole number",
+    "count": "integer",
     "share": "number",
-    "text": "text",
+    "text": "string",
     "flag": "True or False",
     "paths": "list of dotted paths",
 }
@@ -49,12 +49,16 @@ def settings() -> str:
     rows = []
     for field in fields(Settings):
         kind, low = field.metadata["kind"].rstrip("?"), field.metadata["low"]
-        accepts = ACCEPTS[kind] + (f" from {low:g}" if low is not None else "") + (" to 1" if kind == "share" else "")
+        accepts = (
+            ACCEPTS[kind]
+            + (f", at least {low:g}" if low is not None else "")
+            + (", at most 1" if kind == "share" else "")
+        )
         if field.default is None:
             accepts += ", or None"
         meaning = field.metadata["text"]
         if not re.search(rf"\.{field.name}\b", code):
-            meaning += " *Without effect in this version.*"
+            meaning += " *Has no effect in this version.*"
         rows.append((f"`{field.name}`", _value(field.default, field.metadata["unit"]), accepts, meaning))
     return _table(("Key", "Default", "Accepts", "Meaning"), rows)
 
@@ -81,21 +85,23 @@ def _span(seconds: float) -> str:
 def signals() -> str:
     """Return the tables of signals, from the comments of `signals.py` and the log lines of `log/`."""
     source = (PACKAGE / "signals.py").read_text(encoding="utf-8")
-    said = _log_lines()
-    parts: list[str] = []
-    rows: list[tuple[str, ...]] = []
-    for line in source.splitlines():
-        if found := re.match(r"(\w+) = Signal\(\)(?:\s*# (.*))?$", line):
-            arguments, remark = [*re.split(r": (?![^(]*\))", found[2] or "", maxsplit=1), ""][:2]
-            rows.append((f"`{found[1]}`", arguments, remark, said.get(found[1], "")))
-        elif (found := re.match(r"# (.*)", line)) and rows:
-            parts += [_signal_table(rows), _sentence(found[1])]
-            rows = []
-    return "\n\n".join([*parts, _signal_table(rows)])
+    log_lines = _log_lines()
+    parts = []
+    for title, body in re.findall(r"^# --- (.*?) -+\n(.*?)(?=^# ---|\Z)", source, re.MULTILINE | re.DOTALL):
+        parts.append(f"## {title}")
+        if intro := re.match(r"(# .*\n)+", body):
+            parts.append(_comment_text(intro[0]))
+        rows = [
+            (f"`{name}`", arguments, _comment_text(comment), log_lines.get(name, ""))
+            for comment, name, arguments in re.findall(r"((?:# .*\n)+)(\w+) = Signal\(\)  # (.*)", body)
+        ]
+        assert len(rows) == body.count("Signal()"), f"A signal in {title} lacks its description or its arguments."
+        parts.append(_table(("Signal", "Arguments", "When", "Log line"), rows))
+    return "\n\n".join(parts)
 
 
-def _signal_table(rows: list[tuple[str, ...]]) -> str:
-    return _table(("Signal", "Arguments", "When", "Log line"), rows)
+def _comment_text(comment: str) -> str:
+    return " ".join(line.removeprefix("# ") for line in comment.splitlines())
 
 
 def _log_lines() -> dict[str, str]:
@@ -133,11 +139,11 @@ def commands() -> str:
         command = load_command_class("django_pgbus", name)
         home = type(command).__module__.rpartition(".")[2]
         if home != name:
-            parts.append(f"## {name}\n\nThe same command as [{home}](#{home}), under a name no other app uses.")
+            parts.append(f"## {name}\n\nAn alias of [{home}](#{home}), for projects where another app uses that name.")
             continue
         parser = command.create_parser("manage.py", name)
         rows = [_option(action) for action in parser._actions if action.dest not in common]
-        parts.append(f"## {name}\n\n{command.help}\n\n" + _table(("Option", "Meaning"), rows))
+        parts.append(f"## {name}\n\n{command.help}" + ("\n\n" + _table(("Option", "Meaning"), rows) if rows else ""))
     return "\n\n".join(parts)
 
 
@@ -158,7 +164,7 @@ LEVELS = {"Error": "Error", "Warning": "Warning", "Info": "Info"}
 
 
 def checks() -> str:
-    """Return every system check: its message and its hint, as they stand in the code."""
+    """Return the message and hint of every system check."""
     titles = dict(re.findall(r"([EWI]\d{3})\s+(\S.*?)(?=\s{2,}|\n)", _docstring(PACKAGE / "checks.py")))
     found: dict[str, list[tuple[str, str, str]]] = {}
     for file in sorted(PACKAGE.rglob("*.py")):
@@ -193,7 +199,7 @@ def _quoted(message: str, hint: str) -> str:
     return f"> {message}" + (f"\n>\n> *{hint}*" if hint else "")
 
 
-# --- what a task declares ------------------------------------------------------------------------------
+# --- uniqueness and limits -----------------------------------------------------------------------------
 
 
 def declaring() -> str:
@@ -207,7 +213,7 @@ def declaring() -> str:
         (Limit, "limits_concurrency", "limit"),
     ):
         first, _, more = inspect.cleandoc(declared.__doc__ or "").partition("\n\n")
-        meanings = _meanings(" ".join(more.split()))
+        meanings = _meanings(more)
         rows = [
             (
                 f"`{field.name}`",
@@ -218,7 +224,7 @@ def declaring() -> str:
             for field in fields(declared)
         ]
         parts.append(
-            f"## {decorator}\n\n{first} `@{decorator}(...)` above or below `@task`, or "
+            f"## {decorator}\n\n{first} Put `@{decorator}(...)` above or below `@task`, or use "
             f"`task({option}={declared.__name__}(...))`.\n\n"
             + _table(("Option", "Default", "Accepts", "Meaning"), rows)
         )
@@ -226,12 +232,9 @@ def declaring() -> str:
 
 
 def _meanings(text: str) -> dict[str, str]:
-    """Return {option: what it means} of a docstring whose sentences begin with the options."""
-    found = {}
-    for sentence in re.split(r"(?<=\.) (?=`\w+` (?:is|says|\())", text):
-        name, aside, meaning = re.fullmatch(r"`(\w+)` (?:\((.*?)\) )?(?:is|says) (.*)", sentence).groups()
-        found[name] = _sentence(f"{meaning.rstrip('.')} ({aside})" if aside else meaning)
-    return found
+    """Return {option: description} from the `option: description` entries of a docstring."""
+    entries = re.findall(r"^(\w+): (.*(?:\n +.*)*)", text, re.MULTILINE)
+    return {name: _sentence(" ".join(description.split())) for name, description in entries}
 
 
 def _declared_default(value: Any) -> str:
@@ -244,65 +247,71 @@ def _accepted(hint: Any) -> str:
     if get_origin(hint) is Literal:
         return ", ".join(f"`{value!r}`" for value in get_args(hint))
     if hint is int:
-        return "whole number from 1"
+        return "integer, at least 1"
     return (
         "seconds or timedelta"
         if timedelta in get_args(hint)
-        else "function of the task's arguments that returns a text, or None"
+        else "function of the task's arguments that returns a string, or None"
     )
 
 
 # --- batches ------------------------------------------------------------------------------------------
 
-# What signatures and docstrings alone do not tell.
-ARGUMENTS = {
-    "description": "What it is called, in callbacks and pages.",
-    "properties": "A dict that JSON can hold, at most `MAX_PAYLOAD_BYTES`; handed to the callbacks.",
-    "on_finish": "Task that is enqueued when the last member has ended.",
-    "on_success": "Task that is enqueued with it if no member failed.",
-    "on_failure": "Task that is enqueued with it if any member failed.",
-    "key": "Uniqueness key that is held until it is finished.",
-    "on_conflict": "What becomes of it where another holds the key: `reject`, `discard` or `log`.",
+# Descriptions that the signatures and docstrings do not provide.
+BATCH_ARGUMENTS = {
+    "description": "A label for the batch, available to callbacks and shown in the admin.",
+    "properties": "A JSON-serializable dict of at most `MAX_PAYLOAD_BYTES`, available to the callbacks.",
+    "on_finish": "A task to enqueue when the batch's last job has ended.",
+    "on_success": "A task to enqueue when the batch finishes, if no job failed.",
+    "on_failure": "A task to enqueue when the batch finishes, if any job failed.",
+    "key": "A uniqueness key that the batch holds until it finishes.",
+    "on_conflict": "What happens to the batch if its key is already held: `reject`, `discard` or `log`.",
 }
-ATTRIBUTES = {
-    "id": "Its id; None before it is stored, and where it was dropped or its block raised.",
-    "description": "As given.",
-    "properties": "As JSON gives them back.",
-    "refused": "The `JobNotUnique` of a batch that was dropped under `discard` or `log`, else None.",
+BATCH_ATTRIBUTES = {
+    "id": "The batch's id. None if the batch is not stored yet, was dropped, or its `with` block raised an exception.",
+    "description": "The `description` argument.",
+    "properties": "The `properties` argument after a JSON round trip.",
+    "refused": "The `JobNotUnique` error if the batch was dropped under `discard` or `log`, otherwise None.",
 }
-COUNTED = {
-    "total": "How many members there are.",
-    "succeeded": "How many returned.",
-    "failed": "How many gave up or were discarded.",
-    "finished_at": "When the batch was finished; None before.",
+PROGRESS_ATTRIBUTES = {
+    "total": "The number of jobs in the batch.",
+    "succeeded": "The number of jobs that succeeded.",
+    "failed": "The number of jobs that became dead letters or were discarded.",
+    "finished_at": "When the batch finished, or None.",
 }
 
 
 def batches() -> str:
-    """Return the arguments, attributes and methods of `Batch`, what stands beside it, and its errors."""
+    """Return the reference for `Batch`, `Progress`, `current_batch` and the batch errors."""
     import django_pgbus
     from django_pgbus.tasks.batching.batch import Batch, Progress
 
     given = inspect.signature(Batch).parameters.values()
-    methods = [(_with_twin(name, getattr(Batch, name)), _first(getattr(Batch, name))) for name in BATCH_METHODS]
-    functions = [(_with_twin("current_batch", django_pgbus.current_batch), _first(django_pgbus.current_batch))]
+    methods = [(_with_async(name, getattr(Batch, name)), _first(getattr(Batch, name))) for name in BATCH_METHODS]
+    functions = [(_with_async("current_batch", django_pgbus.current_batch), _first(django_pgbus.current_batch))]
     errors = [(f"`{name}`", _first(getattr(django_pgbus, name))) for name in BATCH_ERRORS]
     counted = [field.name for field in fields(Progress)]
     return "\n\n".join(
         (
             "## Batch",
-            DESIGN.sub("", inspect.cleandoc(Batch.__doc__ or "")).partition("\n\n")[2],
+            inspect.cleandoc(Batch.__doc__ or "").partition("\n\n")[2],
             _table(
                 ("Argument", "Default", "Meaning"),
-                [(f"`{a.name}`", f"`{a.default!r}`", ARGUMENTS[a.name]) for a in given],
+                [(f"`{a.name}`", f"`{a.default!r}`", BATCH_ARGUMENTS[a.name]) for a in given],
             ),
-            _table(("Attribute", "Meaning"), [*_meant(ATTRIBUTES, ATTRIBUTES), *_properties(Batch, ["is_open"])]),
+            _table(
+                ("Attribute", "Meaning"),
+                [*_described(BATCH_ATTRIBUTES, BATCH_ATTRIBUTES), *_properties(Batch, ["is_open"])],
+            ),
             _table(("Method", "What it does"), methods),
             f"## Progress\n\n{_first(Progress)}",
-            _table(("Attribute", "Meaning"), [*_meant(counted, COUNTED), *_properties(Progress, vars(Progress))]),
+            _table(
+                ("Attribute", "Meaning"),
+                [*_described(counted, PROGRESS_ATTRIBUTES), *_properties(Progress, vars(Progress))],
+            ),
             "## In a running task",
             _table(("Function", "What it does"), functions),
-            "## Errors\n\nThe last two are `BatchError`s, all are `PgbusError`s.",
+            "## Errors\n\n`BatchError` is the base class of the other two, and a subclass of `PgbusError`.",
             _table(("Error", "Meaning"), errors),
         )
     )
@@ -310,26 +319,25 @@ def batches() -> str:
 
 BATCH_METHODS = ("get", "add", "progress")
 BATCH_ERRORS = ("BatchError", "BatchFinished", "BatchDoesNotExist")
-DESIGN = re.compile(r" Semantics [\d., ]+\d\.")  # of docstrings, to the design of the product
 
 
 def _first(documented: Any) -> str:
     return _first_paragraph(documented.__doc__)
 
 
-def _with_twin(name: str, function: Any) -> str:
+def _with_async(name: str, function: Any) -> str:
     taken = {"VAR_POSITIONAL": "*", "VAR_KEYWORD": "**"}
     parameters = [p for p in inspect.signature(function).parameters.values() if p.name != "self"]
     arguments = ", ".join(taken.get(p.kind.name, "") + p.name for p in parameters)
     return f"`{name}({arguments})`, `a{name}`"
 
 
-def _meant(names: Iterable[str], meanings: dict[str, str]) -> list[tuple[str, str]]:
+def _described(names: Iterable[str], meanings: dict[str, str]) -> list[tuple[str, str]]:
     return [(f"`{name}`", meanings[name]) for name in names]
 
 
 def _properties(documented: type, names: Iterable[str]) -> list[tuple[str, str]]:
-    """Return the properties among these names, each with what its docstring says it returns."""
+    """Return a table row for each of these names that is a property, described by its docstring."""
     found = [(name, getattr(documented, name)) for name in names]
     return [
         (f"`{name}`", _sentence(_first(value).removeprefix("Return ")))
@@ -340,51 +348,55 @@ def _properties(documented: type, names: Iterable[str]) -> list[tuple[str, str]]
 
 # --- streams ------------------------------------------------------------------------------------------
 
-OF_A_STREAM = {
-    "name": "1 to 100 letters, digits and `_ - . :`",
-    "retention": "How long entries are kept that every group is done with, in seconds or as a timedelta; None for ever. The "
-    "last declaration counts.",
-    "partition_size": "Positions of one partition, which retention drops whole. The first declaration counts, for ever.",
+STREAM_ARGUMENTS = {
+    "name": "1 to 100 characters: letters, digits and `_ - . :`",
+    "retention": "How long to keep entries that every consumer group has handled, in seconds or as a timedelta. None keeps "
+    "them forever. The most recent declaration applies.",
+    "partition_size": "The number of positions per partition. Retention drops whole partitions. The size cannot be changed "
+    "after the stream is created.",
 }
 STREAM_DEFAULTS = {"retention": "None", "partition_size": "10,000,000"}
-OF_A_CONSUMER = {
-    "stream": "The stream, or its name; it is made if it is not there.",
-    "group": "1 to 100 printable characters without a slash. Stream and group are what a cursor belongs to.",
-    "batch_size": "Up to so many entries at once, as a list, 100,000 at most; None: one entry, from ranges of 100.",
-    "start": 'Where a new group begins: `"beginning"`, `"end"`, a position from 1, or a datetime with a time zone.',
-    "key": "Function of an entry; those of one key are handled in order. None, or a key of None: it does not matter.",
-    "route_to": "A queue, or a function of an entry that returns one or None: each entry becomes a job there. Neither "
-    "`batch_size` nor `key` nor `transactional` goes with it.",
-    "transactional": "The handler runs in the transaction that commits its range. Not for async handlers.",
-    "max_attempts": 'Runs of one entry before it is a dead letter; None is `PGBUS["MAX_ATTEMPTS"]`.',
-    "backoff": "`backoff(exception, entry)` returns the seconds to the next attempt, or None to give up.",
-    "timeout": "Of one call, in seconds or as a timedelta; with `batch_size` that is a batch.",
-    "sensitive": "Keys of the payload, at whatever depth, that nobody may read.",
+CONSUME_ARGUMENTS = {
+    "stream": "The stream or its name. The stream is created if it does not exist.",
+    "group": "The consumer group's name: 1 to 100 printable characters, without a slash. Each group has its own cursor.",
+    "batch_size": "Pass the handler a list of up to this many entries (at most 100,000). With None, the handler gets one "
+    "entry per call, and the worker claims 100 at a time.",
+    "start": 'Where a new group begins: `"beginning"`, `"end"`, a position (1 or higher), or an aware datetime.',
+    "key": "A function that returns an entry's key. Entries with the same key are handled in order. Entries without a key "
+    "may be handled in any order.",
+    "route_to": "Turn each entry into a job in this queue. May also be a function that takes an entry and returns a queue "
+    "or None. Cannot be combined with `batch_size`, `key` or `transactional`.",
+    "transactional": "Run the handler in the transaction that records the group's progress. Not for async handlers.",
+    "max_attempts": 'The number of attempts before an entry becomes a dead letter. None uses `PGBUS["MAX_ATTEMPTS"]`.',
+    "backoff": "`backoff(exception, entry)` returns the seconds until the next attempt, or None to dead-letter the entry.",
+    "timeout": "The time limit for one handler call, in seconds or as a timedelta. With `batch_size`, it covers the list.",
+    "sensitive": "Payload keys, at any depth, whose values are masked wherever they are shown.",
 }
-OF_AN_ENTRY = {
-    "payload": "As it was appended.",
-    "position": "Its place in the stream; ascending, with gaps.",
-    "attempt": "Which run of it this is, from 1.",
-    "stream": "The name of its stream.",
+ENTRY_ATTRIBUTES = {
+    "payload": "The appended value.",
+    "position": "The entry's position in the stream. Positions increase, and can have gaps.",
+    "attempt": "The number of this attempt, starting at 1.",
+    "stream": "The stream's name.",
 }
-OF_LAG = {
-    "entries": "Counts from the lowest position not done with to the head. One failed entry that waits for its next attempt "
-    "makes all handled above it count; positions that were rolled back count until the group has passed them.",
-    "seconds": "How long the oldest entry among them waits.",
+LAG_ATTRIBUTES = {
+    "entries": "The distance from the group's oldest unfinished position to the end of the stream. While a failed entry "
+    "waits for a retry, later entries count even if they were handled. Rolled-back positions count until the group "
+    "passes them.",
+    "seconds": "How long the oldest of these entries has been waiting.",
 }
 STREAM_METHODS = ("append", "append_many", "read", "head", "lag", "ensure")
 STREAM_ERRORS = ("InvalidStream", "StreamDoesNotExist", "ConsumeRefused")
 
 
 def streams() -> str:
-    """Return what `Stream`, `consume`, `Entry` and `Lag` take and have, and their errors."""
+    """Return the reference for `Stream`, `consume`, `Entry`, `Lag` and the stream errors."""
     import django_pgbus
     from django_pgbus.streams import groups
     from django_pgbus.streams.stream import Lag, Stream
 
     declared = inspect.signature(django_pgbus.consume).parameters.values()
-    methods = [(_with_twin(name, getattr(Stream, name)), _first(getattr(Stream, name))) for name in STREAM_METHODS]
-    people = [
+    methods = [(_with_async(name, getattr(Stream, name)), _first(getattr(Stream, name))) for name in STREAM_METHODS]
+    operations = [
         (_signature(name, getattr(groups, name)), _first(getattr(groups, name)).split(" Locks: ")[0])
         for name in ("pause", "resume", "rewind", "repair")
     ]
@@ -394,7 +406,7 @@ def streams() -> str:
             _table(
                 ("Argument", "Default", "Meaning"),
                 [
-                    (f"`{a}`", "required" if a == "name" else STREAM_DEFAULTS[a], OF_A_STREAM[a])
+                    (f"`{a}`", "required" if a == "name" else STREAM_DEFAULTS[a], STREAM_ARGUMENTS[a])
                     for a in inspect.signature(Stream).parameters
                 ],
             ),
@@ -406,7 +418,7 @@ def streams() -> str:
                     (
                         f"`{a.name}`",
                         "required" if a.default is inspect.Parameter.empty else f"`{a.default!r}`",
-                        OF_A_CONSUMER[a.name],
+                        CONSUME_ARGUMENTS[a.name],
                     )
                     for a in declared
                 ],
@@ -414,14 +426,14 @@ def streams() -> str:
             f"## Entry\n\n{_first(django_pgbus.Entry)}",
             _table(
                 ("Attribute", "Meaning"),
-                [*_meant(OF_AN_ENTRY, OF_AN_ENTRY), *_properties(django_pgbus.Entry, ["appended_at"])],
+                [*_described(ENTRY_ATTRIBUTES, ENTRY_ATTRIBUTES), *_properties(django_pgbus.Entry, ["appended_at"])],
             ),
             f"## Lag\n\n{_first(Lag)}",
-            _table(("Attribute", "Meaning"), _meant([field.name for field in fields(Lag)], OF_LAG)),
-            "## What a person decides\n\nFunctions of `django_pgbus.streams.groups`; the admin asks for confirmation first.",
-            _table(("Function", "What it does"), people),
-            "## Errors\n\nAll are `PgbusError`s. `InvalidHandler` is raised too, where a consumer cannot be used as it is "
-            "declared, and `InvalidPayload`, where an entry cannot be stored.",
+            _table(("Attribute", "Meaning"), _described([field.name for field in fields(Lag)], LAG_ATTRIBUTES)),
+            "## Controlling consumer groups\n\nImport these from `django_pgbus.streams.groups`. The admin offers them too.",
+            _table(("Function", "What it does"), operations),
+            "## Errors\n\nAll are subclasses of `PgbusError`. In addition, an invalid consumer raises `InvalidHandler`, "
+            "and a payload that cannot be stored raises `InvalidPayload`.",
             _table(
                 ("Error", "Meaning"), [(f"`{name}`", _first(getattr(django_pgbus, name))) for name in STREAM_ERRORS]
             ),
@@ -433,11 +445,67 @@ def _signature(name: str, function: Any) -> str:
     return f"`{name}({', '.join(inspect.signature(function).parameters)})`"
 
 
+# --- schedules ----------------------------------------------------------------------------------------
+
+SCHEDULE_ARGUMENTS = {
+    "cron": "A five-field cron expression. Give exactly one of `cron` and `every`.",
+    "every": "An interval, in seconds or as a timedelta.",
+    "timezone": "The time zone of the cron expression, as a name or a tzinfo. None uses `TIME_ZONE`.",
+    "name": "The name that identifies the schedule across deploys. None uses the task's dotted path.",
+    "args": "Positional arguments for the task.",
+    "kwargs": "Keyword arguments for the task.",
+    "missed": "Which slots to enqueue if they passed while no worker ran: `latest` (the most recent one), `skip` (none "
+    "that is more than a minute late) or `all`.",
+    "max_missed": 'With `missed="all"`, the maximum number of missed slots to enqueue. The most recent ones are chosen.',
+    "overlap": "`skip` skips a slot while the schedule's previous job is unfinished. `allow` enqueues a job anyway.",
+}
+SCHEDULED_ATTRIBUTES = {
+    "name": "The schedule's name.",
+    "created": "True if this call created the schedule.",
+    "paused": "Whether the schedule is paused.",
+    "next_slot": "The next slot, in UTC. It has no effect while the schedule is paused.",
+}
+SCHEDULE_FUNCTIONS = ("schedule", "unschedule", "pause_schedule", "resume_schedule", "run_schedule")
+SCHEDULE_ERRORS = ("InvalidSchedule", "ScheduleDoesNotExist")
+
+
+def schedules() -> str:
+    """Return the reference for `recurring`, the run-time functions, `current_slot` and the schedule errors."""
+    import django_pgbus
+    from django_pgbus.schedules.operations import Scheduled
+
+    declared = inspect.signature(django_pgbus.recurring).parameters.values()
+    functions = [(name, getattr(django_pgbus, name)) for name in SCHEDULE_FUNCTIONS]
+    return "\n\n".join(
+        (
+            f"## recurring\n\n{_first(django_pgbus.recurring)}",
+            _table(
+                ("Argument", "Default", "Meaning"),
+                [(f"`{a.name}`", f"`{a.default!r}`", SCHEDULE_ARGUMENTS[a.name]) for a in declared],
+            ),
+            "## Changing schedules at run time\n\nThese functions work in the caller's transaction. `schedule()` takes a "
+            "name, a task and the arguments above. A schedule declared with `@recurring` can be paused, resumed and run, "
+            "but not changed or deleted.",
+            _table(
+                ("Function", "What it does"),
+                [(_with_async(name, function), _first(function).split(" Locks: ")[0]) for name, function in functions],
+            ),
+            "`schedule()` returns an object with these attributes:",
+            _table(("Attribute", "Meaning"), _described([f.name for f in fields(Scheduled)], SCHEDULED_ATTRIBUTES)),
+            f"## current_slot\n\n{inspect.cleandoc(django_pgbus.current_slot.__doc__ or '')}",
+            "## Errors\n\nBoth are subclasses of `PgbusError`. Task arguments that cannot be stored raise `InvalidPayload`.",
+            _table(
+                ("Error", "Meaning"), [(f"`{name}`", _first(getattr(django_pgbus, name))) for name in SCHEDULE_ERRORS]
+            ),
+        )
+    )
+
+
 # --- the tools of the MCP server ----------------------------------------------------------------------
 
 
 def mcp() -> str:
-    """Return every tool: what it tells, takes and returns, as the schemas that a client gets."""
+    """Return the description, arguments and result of every MCP tool, from the schemas that clients receive."""
     from django_pgbus.observability.mcp.tools import TOOLS
 
     parts, kinds = [], {}
@@ -450,14 +518,14 @@ def mcp() -> str:
         ]
         returns = tool.output_schema
         for name, kind in returns.get("$defs", {}).items():
-            assert kinds.setdefault(name, kind) == kind, f"Two kinds of values are called {name}."
+            assert kinds.setdefault(name, kind) == kind, f"Two different schemas are named {name}."
         parts.append(
             f"## {tool.name}\n\n{tool.description}\n\n"
             + (_table(("Argument", "Type", "Default", "Meaning"), rows) if rows else "It takes no arguments.")
             + f"\n\nReturns: {_fields(returns)}"
         )
     listed = [f"### {name}\n\n{_fields(kinds[name])}" for name in sorted(kinds)]
-    return "\n\n".join([*parts, "## What they return\n\nKinds of values that stand in answers.", *listed])
+    return "\n\n".join([*parts, "## Result types\n\nThe tools' results contain these types.", *listed])
 
 
 def _json_default(name: str, given: dict[str, Any], required: list[str]) -> str:
@@ -475,174 +543,251 @@ def _json_type(schema: dict[str, Any]) -> str:
     if schema.get("type") == "array":
         return f"list of {_json_type(schema['items'])}"
     bounds = [f"{word} {schema[key]}" for word, key in (("from", "minimum"), ("to", "maximum")) if key in schema]
-    return " ".join(
-        [{"string": "text", "date-time": "time"}.get(schema.get("format") or schema["type"], schema["type"]), *bounds]
-    )
+    return " ".join([{"date-time": "timestamp"}.get(schema.get("format") or schema["type"], schema["type"]), *bounds])
 
 
 def _fields(schema: dict[str, Any]) -> str:
-    """Return what a kind of value means, and its fields."""
+    """Return a schema's description and its fields."""
     meaning = " ".join(schema.get("description", "").split())
     if "properties" not in schema:
         return f"{meaning} {_json_type(schema)}.".strip()
-    told = ", ".join(f"`{name}` ({_json_type(inner)})" for name, inner in schema["properties"].items())
-    return f"{meaning}\n\n{told}.".strip()
+    listed = ", ".join(f"`{name}` ({_json_type(inner)})" for name, inner in schema["properties"].items())
+    return f"{meaning}\n\n{listed}.".strip()
 
 
 # --- tables -------------------------------------------------------------------------------------------
 
 
-# What a name alone does not tell; a test finds those that no table has.
-MEANINGS = {
-    "id": "The task's id: the same wherever it goes, and that of its `TaskResult`.",
-    "priority": "-100 to 100, higher first.",
-    "backend": "Alias in `TASKS`.",
-    "delivery": "How often it was claimed or taken away from a worker; only ever rises. Fences superseded runs.",
-    "attempts": "Runs that count. The claim counts one provisionally; handing back and snoozing take it back.",
-    "errors": "The last ten failed attempts.",
-    "position": "Place in the line; a fresh one each time the task enters it.",
-    "suspect": "Its last run or wait ended with its process: claimed one at a time.",
-    "started": "Whether the run of this delivery has begun, as far as the last beat knows.",
-    "discard_requested": "A person discarded it while it ran.",
-    "leased_until": "End of the lease; empty: free to be claimed.",
-    "ready_at": "Since when it stands in the line.",
-    "claimed_at": "When this delivery was claimed.",
-    "due_at": "When it may enter the line.",
-    "result": "What the task returned.",
-    "note": "What a person should know of its end.",
-    "until": "End of the term; the beat of the one elected extends it.",
-    "office": "`dispatcher` is the only one.",
-    "seen_at": "When it was last announced.",
-    "supervisor": "The `runworker` it belongs to.",
-    "capacity": "Threads.",
-    "superseded": "Runs that lost their lease since the process began.",
-    "listening": "Whether notifications arrive; empty: not known.",
-    "pgbus_workers.id": "One per process that was started; never used again.",
-    "lease": "VISIBILITY_TIMEOUT of this process: silent for longer, it is taken for dead.",
-    "batch_id": "The batch that counts it when it ends; empty: none.",
-    "pgbus_batches.id": "Of the same sequence as those of the tasks.",
-    "pgbus_batches.properties": "What was given with it; handed to the callbacks.",
-    "pgbus_batches.callbacks": "What is enqueued when it is finished: `{event: {task, queue, ...}}`.",
-    "pgbus_batches.key": "Uniqueness key that it holds until it is finished, as it was chosen.",
-    "pgbus_batches.total": "Members, as far as they are folded in.",
-    "pgbus_batches.succeeded": "Members that succeeded, as far as they are folded in.",
-    "pgbus_batches.failed": "Members that failed, as far as they are folded in.",
-    "pgbus_batches.finished_at": "When it was finished; empty: it is not.",
-    "pgbus_batch_counts.id": "Of its own sequence.",
-    "pgbus_batch_counts.batch_id": "The batch.",
-    "pgbus_batch_counts.added": "Members that the transaction enqueued.",
-    "pgbus_batch_counts.succeeded": "Members that it settled as succeeded.",
-    "pgbus_batch_counts.failed": "Members that it settled as failed.",
-    "event_id": "The event that it is a handler's copy of; empty for a task.",
-    "topic": "The topic of that event; `STREAM/GROUP` of a routed entry; empty for a task.",
-    "task": "Import path of the task, or of the handler.",
-    "payload": '`{"args": [...], "kwargs": {...}}`; of an event `{"payload": ..., "headers": {...}}`.',
-    "pgbus_processed_events.event_id": "The event.",
-    "pgbus_processed_events.handler": "Import path of the handler.",
-    "pgbus_processed_events.message_id": "The copy whose delivery holds the claim, or completed it.",
-    "pgbus_processed_events.delivery": "That delivery.",
-    "pgbus_processed_events.claimed_at": "When it was claimed, or taken over.",
-    "pgbus_processed_events.processed_at": "When its holder last showed that it lives.",
-    "pgbus_processed_events.leased_until": "Until when it counts as live; empty once it is completed.",
-    "pgbus_processed_events.completed_at": "When the handler had done it; empty: not yet.",
-    "pgbus_event_counts.id": "Of its own sequence.",
-    "pgbus_event_counts.reason": "Why it was skipped: `owned`, `completed` or `cached`.",
-    "pgbus_event_counts.name": "The handler of what was skipped, the topic of what met none.",
-    "pgbus_event_counts.amount": "How many; rows of one kind are summed.",
-    "pgbus_run_counts.id": "Of its own sequence.",
-    "pgbus_run_counts.resolution": "The span: `raw` as a worker wrote it, `minute`, `ten_minutes`, `hour`, `total`.",
-    "pgbus_run_counts.bucket": "The begin of that span; of a raw row when it was written, of a total what was counted last.",
-    "pgbus_run_counts.task": "Import path of the task, or of the handler; empty: all that were too many to be named.",
-    "pgbus_run_counts.event": "Whether it is a handler of events.",
-    "pgbus_run_counts.succeeded": "Runs that succeeded.",
-    "pgbus_run_counts.failed": "Attempts that failed and are tried again, or were discarded meanwhile.",
-    "pgbus_run_counts.dead": "Jobs that became dead letters.",
-    "pgbus_run_counts.snoozed": "Runs that asked to be run later.",
-    "pgbus_run_counts.superseded": "Runs whose delivery was no longer the newest.",
-    "pgbus_run_counts.handed_back": "Runs that were cancelled since their process stopped.",
-    "pgbus_run_counts.run_seconds": "How long they took, all together.",
-    "pgbus_run_counts.wait_seconds": "How long they stood in the line, all together.",
-    "pgbus_run_counts.longest": "Seconds of the longest run.",
-    "pgbus_run_counts.run": "How many took up to 5, 10, 25, 50, 100, 250, 500 ms, 1, 2.5, 5, 10, 30 s, 1, 5, 30 min, more.",
-    "pgbus_run_counts.wait": "How many had waited how long, by the same bounds.",
-    "pgbus_subscriptions.id": "Of its own sequence.",
-    "pgbus_subscriptions.priority": "Of copies of events that bring none.",
-    "pgbus_subscriptions.prefix": "The words before the first wildcard, by which it is found.",
-    "pgbus_subscriptions.suffix": "The words after the last wildcard, by which it is found.",
-    "pgbus_subscriptions.regex": "What decides whether it matches; one that PostgreSQL cannot read is refused.",
-    "pgbus_subscriptions.declared_at": "When a worker last started that has it in its code.",
-    "pgbus_streams.id": "Of its own sequence; part of the name of the log, and never given to another one.",
-    "pgbus_streams.partition_size": "Positions of one partition; it never changes.",
-    "pgbus_streams.retention": "How long entries are kept that all groups are done with; empty: for ever.",
-    "pgbus_streams.drops_unhandled": "A person's decision: retention drops what a group has not handled, too.",
-    "pgbus_stream_groups.id": "Of its own sequence.",
-    "pgbus_stream_groups.handler": "Import path of the function, as the last worker declared it.",
-    "pgbus_stream_groups.paused_at": "Since when nothing is claimed for it; empty: it is not paused.",
-    "pgbus_stream_groups.declared_at": "When a worker last started that has it in its code.",
-    "pgbus_stream_cursors.group_id": "The group.",
-    "pgbus_stream_cursors.claimed": "Up to here entries are leased, failed or done.",
-    "pgbus_stream_cursors.committed": "Up to here they are done with; only a rewind lowers it.",
-    "settled_head": "Up to here nothing can appear any more: proven once.",
-    "pending_head": "The head that is settled once `pending_xid` is proven.",
-    "pending_xid": "A transaction id that was taken after `pending_head` was read; empty: no observation waits.",
-    "fence": "The version of the rule by which it was proven.",
-    "epoch": "The cluster, and the file of the sequence, that all of this holds for.",
-    "rewinds": "How often it was rewound; what was computed before is not written after.",
-    "pgbus_stream_leases.id": "Of its own sequence.",
-    "token": "Made by who holds it; whoever does not have it can commit nothing.",
-    "pgbus_stream_leases.low": "The range begins after this position.",
-    "pgbus_stream_leases.high": "Its last position.",
-    "pgbus_stream_leases.worker": "The process that has it.",
-    "pgbus_stream_leases.until": "End of the lease; then anybody may claim it again.",
-    "pgbus_stream_leases.claimed_at": "When it was last claimed.",
-    "pgbus_stream_leases.reclaims": "How often it was claimed from a process that ended; -1: handed back.",
-    "pgbus_stream_keys.id": "Of its own sequence.",
-    "lease_id": "The range.",
-    "pgbus_stream_keys.key": "A key that one of its entries has.",
-    "pgbus_stream_exceptions.id": "Of its own sequence.",
-    "pgbus_stream_exceptions.position": "The position of the entry.",
-    "pgbus_stream_exceptions.attempts": "How often it was run; 0: it waits for one of its key.",
-    "pgbus_stream_exceptions.due_at": "When it may be tried again.",
-    "pgbus_stream_exceptions.key": "Its key, if the group has one: later entries of it wait.",
-    "pgbus_stream_exceptions.until": "End of the lease while it runs.",
-    "pgbus_stream_exceptions.exception": "Class of the last error.",
-    "pgbus_stream_exceptions.traceback": "The last error, without sensitive values.",
-    "pgbus_stream_exceptions.payload": "A copy, once it is a dead letter; before that the log has it.",
-    "pgbus_stream_exceptions.appended_at": "A copy, like the payload.",
-    "pgbus_stream_routed.group_id": "The group.",
-    "pgbus_stream_routed.position": "A position above its mark.",
-    "pgbus_uniqueness_keys.message_id": "The task that holds it; the batch, under `until_finished`.",
+# Descriptions of the columns whose names do not explain them, by table. "job" holds the columns that all job tables share.
+COLUMNS = {
+    "job": {
+        "id": "The job's id, which is also the id of its `TaskResult`. It stays the same in every table.",
+        "priority": "From -100 to 100. Higher runs first.",
+        "task": "The dotted path of the task or handler.",
+        "backend": "The alias in `TASKS`.",
+        "payload": '`{"args": [...], "kwargs": {...}}` for a task, or `{"payload": ..., "headers": {...}}` for an event.',
+        "delivery": "A fencing token that increases whenever the job is claimed or taken from a worker.",
+        "attempts": "The number of counted runs. A claim adds one, and a snooze or a graceful requeue takes it back.",
+        "errors": "The errors of the last ten failed attempts.",
+        "constraints": "The job's uniqueness, concurrency and idempotency constraints, if any.",
+        "batch_id": "The batch that the job belongs to, if any.",
+        "event_id": "The event that this job delivers to a handler. NULL for a task.",
+        "topic": "The event's topic, or `STREAM/GROUP` for a routed stream entry. NULL for a task.",
+    },
+    "pgbus_messages": {
+        "position": "The order within the queue. The job gets a new position each time it becomes ready.",
+        "suspect": "The job's worker process crashed, so the job is rerun in isolation.",
+        "started": "Whether this delivery had started running at the last heartbeat.",
+        "discard_requested": "An operator discarded the job while it was running.",
+        "leased_until": "When the lease expires. NULL if the job can be claimed.",
+        "ready_at": "When the job became ready to run.",
+    },
+    "pgbus_delayed": {
+        "due_at": "When the job moves to its queue.",
+    },
+    "pgbus_blocked_executions": {
+        "due_at": "When a delayed job becomes eligible to run.",
+        "suspect": "As in `pgbus_messages`.",
+    },
+    "pgbus_archive": {
+        "result": "The task's return value.",
+        "note": "Details about the outcome, for operators.",
+    },
+    "pgbus_election": {
+        "office": "The leader role. The only one is `dispatcher`.",
+        "until": "When the leadership expires. The leader's heartbeat extends it.",
+    },
+    "pgbus_levels": {
+        "suspect": "Whether the level holds jobs that are rerun in isolation after a crash.",
+        "seen_at": "When a process last registered the level.",
+    },
+    "pgbus_workers": {
+        "id": "A new id for each process start.",
+        "supervisor": "The `runworker` process that started it.",
+        "capacity": "The number of job threads.",
+        "running": "The number of running jobs.",
+        "superseded": "The number of runs that lost their lease in this process.",
+        "listening": "Whether the process receives notifications. NULL if unknown.",
+        "lease": "The process's `VISIBILITY_TIMEOUT`. After this long without a heartbeat, it counts as unresponsive.",
+        "beat_at": "The last heartbeat.",
+    },
+    "pgbus_batches": {
+        "id": "From the same sequence as job ids.",
+        "callbacks": "The tasks to enqueue when the batch finishes: `{event: {task, queue, ...}}`.",
+        "key": "The uniqueness key that the batch holds until it finishes.",
+        "total": "The number of jobs, excluding changes that are still in `pgbus_batch_counts`. Likewise `succeeded` and "
+        "`failed`.",
+    },
+    "pgbus_batch_counts": {
+        "added": "The number of jobs that were added to the batch.",
+    },
+    "pgbus_processed_events": {
+        "message_id": "The job that holds or completed the idempotency claim.",
+        "delivery": "That job's delivery number.",
+        "claimed_at": "When the claim was created or taken over.",
+        "processed_at": "The last heartbeat of the claim's worker.",
+        "leased_until": "When the claim expires. NULL once it is completed.",
+        "completed_at": "When the handler succeeded.",
+    },
+    "pgbus_event_counts": {
+        "reason": "Why the deliveries were skipped: `owned`, `completed` or `cached`.",
+        "name": "The handler of skipped deliveries, or the topic of events without subscribers.",
+        "amount": "The count. Add up all rows with the same status, reason and name.",
+    },
+    "pgbus_run_counts": {
+        "bucket": "The start of the period. For a `raw` row, when it was written; for a `total` row, the latest time it "
+        "includes.",
+        "task": "The dotted path of the task or handler. Empty for the combined tasks beyond the limit on distinct names.",
+        "event": "Whether `task` is an event handler.",
+        "failed": "Failed attempts that were retried, or whose job was discarded in the meantime.",
+        "dead": "Jobs that became dead letters.",
+        "superseded": "Runs that lost their lease.",
+        "handed_back": "Runs that were cancelled because their process stopped.",
+        "run_seconds": "The total run time.",
+        "wait_seconds": "The total time in the queue.",
+        "longest": "The longest run, in seconds.",
+        "run": "A histogram of run times. The bounds are 5, 10, 25, 50, 100, 250, 500 ms, 1, 2.5, 5, 10, 30 s, 1, 5, 30 "
+        "min, and above.",
+        "wait": "A histogram of times in the queue, with the same bounds.",
+    },
+    "pgbus_subscriptions": {
+        "priority": "The default priority of the handler's jobs.",
+        "prefix": "The pattern's words before the first wildcard, for index lookups.",
+        "suffix": "The pattern's words after the last wildcard, for index lookups.",
+        "regex": "The pattern as a PostgreSQL regular expression, which decides whether a topic matches.",
+        "declared_at": "When the subscription was last declared from code.",
+    },
+    "pgbus_schedules": {
+        "declared_by": "The fingerprints of the code versions that declare the schedule. NULL if it was created at run "
+        "time.",
+        "removed_at": "When the schedule was removed from the code.",
+        "due_at": "When a worker should next try to fire the schedule.",
+        "skips": "The most recent skipped slots.",
+        "error": "The traceback, while the schedule cannot be fired.",
+    },
+    "pgbus_semaphores": {
+        "name": "The original key, if `key` is a hash.",
+        "capacity": "The concurrency limit.",
+    },
+    "pgbus_semaphore_slots": {
+        "message_id": "The job that holds the slot.",
+        "ordinal": "The slot's number within its key.",
+        "duration": "How many seconds a running job may miss its heartbeats before it loses the slot.",
+        "leased_until": "When the slot's lease expires. NULL while the job is not running.",
+    },
+    "pgbus_uniqueness_keys": {
+        "name": "The original key, if `key` is a hash.",
+        "message_id": "The job that holds the key, or the batch if the strategy is `until_finished`.",
+    },
+    "pgbus_streams": {
+        "id": "Part of the name of the stream's table. It is never reused.",
+        "partition_size": "The number of positions per partition. It never changes.",
+        "retention": "How long to keep entries that every consumer group has handled. NULL keeps them forever.",
+        "drops_unhandled": "An operator has allowed retention to drop unhandled entries too.",
+    },
+    "pgbus_stream_groups": {
+        "handler": "The dotted path of the consumer function.",
+        "keyed": "Whether entries with the same key are handled in order.",
+        "routes": "Whether the group routes entries into queues.",
+        "declared_at": "When a worker with this group in its code last started.",
+    },
+    "pgbus_stream_cursors": {
+        "claimed": "Entries up to this position are leased, failed or handled.",
+        "committed": "The group has finished with all entries up to this position. Only a rewind lowers it.",
+        "settled_head": "No new entry can appear at or below this position.",
+        "pending_head": "The next `settled_head`, once all transactions older than `pending_xid` have ended.",
+        "pending_xid": "A transaction id taken after `pending_head` was read. NULL if no head is pending.",
+        "fence": "The version of the algorithm that determined `settled_head`.",
+        "epoch": "Identifies the cluster and the sequence file for which these positions are valid.",
+        "rewinds": "The number of rewinds. Progress from before a rewind is not written after it.",
+    },
+    "pgbus_stream_leases": {
+        "token": "A value chosen by the lease holder. The range can be committed only with this token.",
+        "low": "The range starts after this position.",
+        "high": "The range's last position.",
+        "until": "When the lease expires and any worker may claim the range.",
+        "reclaims": "How often the range was taken over from a dead worker. -1 if its worker released it.",
+    },
+    "pgbus_stream_keys": {
+        "lease_id": "The leased range that contains an entry with this key.",
+    },
+    "pgbus_stream_exceptions": {
+        "attempts": "The number of runs. 0 if the entry only waits for an earlier entry with the same key.",
+        "due_at": "When the entry may be retried.",
+        "key": "The entry's key, if any. Later entries with this key wait.",
+        "token": "A value chosen by the lease holder. The outcome can be stored only with this token.",
+        "until": "When the lease expires, while the entry is running.",
+        "exception": "The class of the last error.",
+        "traceback": "The last traceback, with sensitive values masked.",
+        "payload": "Copied from the stream, with `appended_at`, when the entry becomes a dead letter.",
+        "suspect": "The entry's worker process crashed, so the entry is rerun in isolation.",
+        "redriven_behind": "The group's `claimed` position at the first claim after a redrive. The entry waits for the "
+        "ranges below it.",
+    },
+    "pgbus_stream_routed": {
+        "position": "An already routed position above the group's `committed` position.",
+    },
 }
 
 
 def tables() -> str:
-    """Return the tables of the app, from its models."""
+    """Return the app's tables, from its models. The columns that all job tables share are listed once."""
     from django.apps import apps
+
+    app = apps.get_app_config("pgbus")
+    models = {model._meta.db_table: model for model in app.get_models() if model._meta.managed}
+    job_tables = ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions", "pgbus_archive", "pgbus_dead_letters")
+    shared = [
+        field
+        for field in models["pgbus_messages"]._meta.local_concrete_fields
+        if field.column in {*COLUMNS["job"], "queue", "enqueued_at"}
+    ]
+    names = ", ".join(f"`{name}`" for name in job_tables)
+    parts = [
+        f"## Job columns\n\nA job moves between five tables: {names}. All five have these columns. The defaults are those "
+        f"of `pgbus_messages`.\n\n{_columns(shared, COLUMNS['job'])}"
+    ]
+    for name, model in sorted(models.items()):
+        summary = f"{_first_paragraph(model.__doc__)} Model: `{model.__name__}`."
+        own = model._meta.local_concrete_fields
+        if name in job_tables:
+            own = [field for field in own if field.column not in {other.column for other in shared}]
+            summary += " It has the [job columns](#job-columns) and these:"
+        parts += [f"## {name}", summary, _columns(own, COLUMNS.get(name, {}))]
+        if model._meta.indexes:
+            parts.append(f"Indexes: {', '.join(map(_index, model._meta.indexes))}.")
+    return "\n\n".join(parts)
+
+
+def _index(index: Any) -> str:
+    return f"`{index.name}`" + (f" ({', '.join(index.fields)})" if index.fields else "")
+
+
+def _columns(model_fields: Any, meanings: dict[str, str]) -> str:
+    """Return a table of the columns that need a description, and a compact list of the others."""
+    unknown = meanings.keys() - {field.column for field in model_fields}
+    assert not unknown, f"COLUMNS describes columns that do not exist: {unknown}."
+    rows = [(f"`{field.column}`", _column_type(field), _column_notes(field, meanings)) for field in model_fields]
+    described = [row for row in rows if row[2]]
+    others = ", ".join(f"{column} ({type})" for column, type, notes in rows if not notes)
+    if not described:
+        return f"Columns: {others}."
+    return _table(("Column", "Type", "Meaning"), described) + (f"\n\nOther columns: {others}." if others else "")
+
+
+def _column_type(field: Any) -> str:
     from django.db import connections
 
     from django_pgbus.conf import database
 
-    connection = connections[database()]
-    parts = []
-    for model in sorted(apps.get_app_config("pgbus").get_models(), key=lambda model: model._meta.db_table):
-        if not model._meta.managed:
-            continue
-        rows = [
-            (
-                f"`{field.column}`",
-                f"`{field.db_type(connection)}`{'' if field.null else ' not null'}",
-                _column_default(field),
-                _column_notes(field),
-            )
-            for field in model._meta.local_concrete_fields
-        ]
-        indexes = [f"- `{index.name}` ({', '.join(index.fields)})" for index in model._meta.indexes]
-        parts.append(
-            f"## {model._meta.db_table}\n\n{_first_paragraph(model.__doc__)} Model: `{model.__name__}`.\n\n"
-            + _table(("Column", "Type", "Default", "Meaning"), rows)
-            + ("\n\nIndexes:\n\n" + "\n".join(indexes) if indexes else "")
-        )
-    return "\n\n".join(parts)
+    parts = [field.db_type(connections[database()]).replace("timestamp with time zone", "timestamptz")]
+    if field.primary_key:
+        parts.append("primary key")
+    if field.null:
+        parts.append("nullable")
+    if default := _column_default(field):
+        parts.append(f"default {default}")
+    return ", ".join(parts)
 
 
 def _column_default(field: Any) -> str:
@@ -656,14 +801,9 @@ def _column_default(field: Any) -> str:
     return f"`{getattr(default, 'template', None) or repr(default)}`"
 
 
-def _column_notes(field: Any) -> str:
-    place = f"{field.model._meta.db_table}.{field.column}"
-    notes = MEANINGS.get(place) or MEANINGS.get(field.column) or _sentence(str(field.verbose_name))
-    if field.primary_key:
-        notes += " Primary key."
-    if field.choices:
-        notes += " One of " + ", ".join(f"`{value}` ({label})" for value, label in field.choices) + "."
-    return notes
+def _column_notes(field: Any, meanings: dict[str, str]) -> str:
+    values = [f"`{value}`" + ("" if str(label) == value else f" ({label})") for value, label in field.choices or ()]
+    return (meanings.get(field.column, "") + (f" One of {', '.join(values)}." if values else "")).strip()
 
 
 # --- metrics ------------------------------------------------------------------------------------------
@@ -686,7 +826,7 @@ def _metric_table(declared: Iterable[Any]) -> str:
             f"`{metric.name}`",
             metric.kind.value,
             ", ".join(f"`{label}`" for label in metric.labels),
-            metric.help + (" *At least.*" if metric.bounded else ""),
+            metric.help + (" *Lower bound.*" if metric.bounded else ""),
         )
         for metric in declared
     ]
@@ -701,24 +841,19 @@ def lock_order() -> str:
     from django_pgbus.postgres import LOCK_ORDER
 
     rows = [(str(n), f"`{table}`", reason) for n, (table, reason) in enumerate(LOCK_ORDER.items(), 1)]
-    return _table(("#", "Table", "Why here"), rows)
+    return _table(("#", "Table", "Reason for this position"), rows)
 
 
 def layers() -> str:
     """Return the layers, from the contract of import-linter in `pyproject.toml`."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     contract = next(c for c in project["tool"]["importlinter"]["contracts"] if c["id"] == "layers")
-    rows = []
-    for layer in contract["layers"]:
-        names = [name.strip() for name in layer.split("|")]
-        built = [f"`{name}`" for name in names if not name.startswith("(")]
-        later = [f"`{name.strip('()')}`" for name in names if name.startswith("(")]
-        rows.append((", ".join(built), ", ".join(later)))
-    return _table(("Imports only from the lines below it", "Its place is kept"), rows)
+    rows = [(", ".join(f"`{name.strip(' ()')}`" for name in layer.split("|")),) for layer in contract["layers"]]
+    return _table(("Layer (imports only from the rows below it)",), rows)
 
 
 def transitions() -> str:
-    """Return every way a task enters, moves in or leaves the system, and how a batch begins and ends."""
+    """Return the functions that change the state of a job or a batch, with the locks that they take."""
     modules = ("enqueueing", "acquiring", "completing", "releasing", "recovery", "operations")
     homes = (*(PACKAGE / f"tasks/lifecycle/{name}.py" for name in modules), PACKAGE / "tasks/batching/finish.py")
     rows = []
@@ -732,14 +867,11 @@ def transitions() -> str:
     return _table(("Function", "What it does", "Locks"), rows)
 
 
-REFERENCE = re.compile(r" \(semantics [\d., ]+\)")  # of comments, to the design of the product
-
-
-# --- words --------------------------------------------------------------------------------------------
+# --- helpers ------------------------------------------------------------------------------------------
 
 
 def _text(node: ast.expr | None, known: dict[str, str] | None = None) -> str:
-    """Return a text of the code, with an ellipsis where a value is put in that is not among the `known`."""
+    """Return a string from the syntax tree. An interpolated value becomes an ellipsis unless it is in `known`."""
     match node:
         case ast.Constant(value=str(text)):
             return " ".join(text.split())
@@ -765,11 +897,11 @@ def _docstring(file: Path) -> str:
 
 
 def _first_paragraph(text: str | None) -> str:
-    return REFERENCE.sub("", " ".join((text or "").strip().split("\n\n")[0].split()))
+    return " ".join((text or "").strip().split("\n\n")[0].split())
 
 
 def _first_sentence(text: str) -> str:
-    return REFERENCE.sub("", text).split(" Locks:")[0].split(". ")[0].rstrip(".") + "."
+    return text.split(" Locks:")[0].split(". ")[0].rstrip(".") + "."
 
 
 def _sentence(text: str) -> str:
@@ -786,83 +918,84 @@ def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
 
 SETTINGS_INTRO = """# Settings
 
-One dict in the project's settings, every key optional:
+Configure pgbus with the `PGBUS` dict in your project's settings. Every key is optional:
 
 ```python
 PGBUS = {"VISIBILITY_TIMEOUT": 30, "SHUTDOWN_GRACE": 60}
 ```
 
-Values may be strings, as they come from the environment: `"30"`, `"0.5"`, `"true"` (or `yes`, `on`, `1`) and `"false"` (or
-`no`, `off`, `0`). An empty string means the default.
+Values may be strings, so that they can come from environment variables: `"30"`, `"0.5"`, `"true"` (or `yes`, `on`, `1`) and
+`"false"` (or `no`, `off`, `0`). An empty string means the default.
 
-The dict is read when it is first needed and again after `override_settings`. An unknown key or a wrong value is the check
-error [pgbus.E001](checks.md#pgbus-e001), with a suggestion."""
+pgbus reads the dict on first use, and again after `override_settings`. The system check
+[pgbus.E001](checks.md#pgbus-e001) reports unknown keys and invalid values."""
 
 SIGNALS_INTRO = """# Signals
 
 {intro}
 
-Import them from `django_pgbus.signals`. The log lines go to the logger `django_pgbus`; arguments of tasks never appear
-in them. Django's own `task_enqueued`, `task_started` and `task_finished` are sent too: see
-[decision 6](../decisions/0006-task-finished-before-settlement.md) for when.
-
-## Of tasks and workers"""
+Import the signals from `django_pgbus.signals`. The log lines go to the `django_pgbus` logger and never contain task
+arguments. pgbus also sends Django's `task_enqueued`, `task_started` and `task_finished`. `task_finished` is sent before the
+job's outcome is stored."""
 
 CHECKS_INTRO = """# System checks
 
-`manage.py check` runs them, and `pgbus_doctor` shows them first. `pgbus.E013` and `pgbus.W010` ask the database and so
-need `manage.py check --database default`. Where a value is put into a message it reads “…” here. Silence one with
-Django's `SILENCED_SYSTEM_CHECKS`."""
+`manage.py check` and `pgbus_doctor` run these checks. `pgbus.E013` and `pgbus.W010` query the database, so they need
+`manage.py check --database default`. In the messages below, “…” marks a value from your project. To silence a check, add its
+id to Django's `SILENCED_SYSTEM_CHECKS`."""
 
-DECLARING_INTRO = """# Uniqueness and limits, option by option
+DECLARING_INTRO = """# Uniqueness and limit options
 
-What they are for, and what each guarantees, is in [the guide](../guides/uniqueness-and-limits.md). Wrong values are
-refused where the task is declared, with `InvalidTask`. A task has at most one of each."""
+[The guide](../guides/uniqueness-and-limits.md) explains these features and their guarantees. A task can have one uniqueness
+rule and one concurrency limit. An invalid option raises `InvalidTask` when the task is declared."""
 
-BATCHES_INTRO = """# Batch, method by method
+BATCHES_INTRO = """# Batch API
 
-What batches are for, and what holds of them, is in [the guide](../guides/batches.md). All names but Django's own
-`InvalidTask`, and `Progress`, which `progress()` returns, are imported from `django_pgbus`."""
+[The guide](../guides/batches.md) explains batches and their guarantees. Import the names below from `django_pgbus`, except
+`Progress`, which `progress()` returns, and Django's `InvalidTask`."""
 
-STREAMS_INTRO = """# Streams, option by option
+SCHEDULES_INTRO = """# Schedule API
 
-What streams are for, and what is guaranteed, is in [the guide](../guides/streams.md); why, in
-[Streams: why nothing is skipped](../architecture/streams.md). `Stream`, `consume`, `Entry` and the errors are imported from
-`django_pgbus`."""
+A schedule enqueues a task repeatedly. A *slot* is one of the times at which it is due.
+[The guide](../guides/schedules.md) explains schedules and their guarantees. Import the names below from `django_pgbus`."""
 
-MCP_INTRO = """# Tools of the MCP server
+STREAMS_INTRO = """# Stream API
 
-How to reach the server, and what it tells and what not, is in [the guide](../guides/mcp.md). Every tool only reads,
-and may be asked again. Times are UTC; names that end in `_seconds` are seconds. A wrong argument, an id that nobody
-knows and a database that is away are answered with an error in words."""
+[The guide](../guides/streams.md) explains streams and their guarantees. Import `Stream`, `consume`, `Entry` and the errors
+from `django_pgbus`."""
+
+MCP_INTRO = """# MCP tools
+
+[The guide](../guides/mcp.md) explains how to connect to the MCP server and which data it exposes. Every tool is read-only
+and safe to repeat. Timestamps are in UTC, and fields that end in `_seconds` are in seconds. A tool returns an error message
+if an argument is invalid, an id is unknown or the database is unavailable."""
 
 TABLES_INTRO = """# Tables
 
-All stand on one alias, `PGBUS["DATABASE"]`. They may be read; write to them through tasks, the admin and
-`django_pgbus.tasks.lifecycle` only: what the columns mean together (a lease and its delivery number, a place in the
-line) is kept by those statements. Ids come from the sequence `pgbus_task_id`, places in the line from
-`pgbus_position`.
+All tables are in the database that `PGBUS["DATABASE"]` names. You can read them freely. Change them only through the pgbus
+API, the admin or `django_pgbus.tasks.lifecycle`, which keep related columns consistent. Job ids come from the sequence
+`pgbus_task_id`, and queue positions from `pgbus_position`. Columns are NOT NULL unless they are marked nullable.
 
-The entries of a stream stand in a table of their own, `pgbus_stream_<id>`, with the columns `position`, `appended_at` and
-`payload`, partitioned by position: see [Streams](../guides/streams.md#other-writers) for who else may write there."""
+Each stream also has a table `pgbus_stream_<id>`, partitioned by position, with the columns `position`, `appended_at` and
+`payload`. [The streams guide](../guides/streams.md) explains how other programs can write to it."""
 
 COMMANDS_INTRO = """# Commands
 
-The options that every Django command has are left out. `--verbosity` sets the level of the worker's log lines on the
-terminal: 0 warnings, 1 what happens to tasks and processes, 2 sweeps that found nothing too. A project that configures
-the logger `django_pgbus` keeps its own handlers and level."""
+Options that all Django commands share are not listed. `--verbosity` sets the worker's log level on the terminal: 0 shows
+warnings and errors, 1 adds what happens to jobs and processes, and 2 adds debug lines such as maintenance sweeps. If your
+project configures the `django_pgbus` logger, its handlers and level apply instead."""
 
 METRICS_INTRO = """# Metrics
 
-What `/pgbus/api/metrics` and AppSignal tell; how to get at them, and what to do when one is wrong, is in
-[the guide](../guides/monitoring.md). All numbers are those of the whole database, whichever process is asked: scrape one.
+`/pgbus/api/metrics` and the AppSignal integration report these metrics. [The guide](../guides/monitoring.md) explains how to
+collect them. The values cover the whole database, so scrape only one process. Zero values are reported too.
 
-Zero is told, not left out. A metric marked *at least* stops counting at a bound, so that a backlog of millions costs no more
-than one of thousands: ten thousand for each queue and place (a thousand where there are a hundred queues), a million for
-parked jobs and slots, a hundred thousand for uniqueness keys.
-`pgbus_scrape_lower_bounds` says for how many samples that is so now. At most 500 queues, fifty streams with twenty groups
-each (in the order of their names) and 500 tasks (the busiest) get series of their own; `pgbus_series_left_out` counts the
-others. Arguments and keys of tasks never appear, nor does a topic."""
+A metric marked *lower bound* stops counting at a limit, so that a large backlog does not slow the scrape. The limits are
+10,000 jobs per queue and state (1,000 with a hundred queues), a million parked jobs or slots, and 100,000 uniqueness keys.
+`pgbus_scrape_lower_bounds` counts the samples that have reached their limit.
+
+Separate series are reported for at most 500 queues, 50 streams with 20 consumer groups each (in name order), and the 500
+busiest tasks. `pgbus_series_left_out` counts the rest. Metrics never contain task arguments, keys or topics."""
 
 
 def _signals_page() -> str:
@@ -879,6 +1012,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
         lambda: f"{DECLARING_INTRO}\n\n{declaring()}",
     ),
     "reference/batches.md": ("django_pgbus/tasks/batching/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
+    "reference/schedules.md": ("django_pgbus/schedules", lambda: f"{SCHEDULES_INTRO}\n\n{schedules()}"),
     "reference/streams.md": ("django_pgbus/streams", lambda: f"{STREAMS_INTRO}\n\n{streams()}"),
     "reference/metrics.md": ("django_pgbus/observability", lambda: f"{METRICS_INTRO}\n\n{metrics()}"),
     "reference/checks.md": ("django_pgbus/checks.py", lambda: f"{CHECKS_INTRO}\n\n{checks()}"),
@@ -891,13 +1025,13 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
 
 
 def page(name: str) -> str:
-    """Return a page as it should be."""
+    """Return the current content for a generated page."""
     source, make = PAGES[name]
     return f"<!-- Written by docs/generate.py from {source}; change it there. -->\n\n{make().strip()}\n"
 
 
 def _set_up() -> None:
-    """Set up Django with nothing but our app; no database is asked."""
+    """Set up Django with only the pgbus app. No database is needed."""
     import django
     from django.conf import settings
 

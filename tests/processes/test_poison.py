@@ -77,5 +77,5 @@ def test_rows_that_no_code_of_ours_would_write_stop_nobody(runworker):
     until(lambda: count("pgbus_messages") == 0)
     print("a row of an unknown backend ran" if runs("foreign") else "a row of an unknown backend failed")
     assert worker.children() == children
-    assert "goes on" not in worker.log, worker.log
+    assert "; continuing" not in worker.log, worker.log
     assert worker.stop() == 0

@@ -151,7 +151,7 @@ def test_a_range_that_kills_its_processes_is_taken_apart_and_only_the_entry_that
     done_with(12)
     assert [times > 0 for times in ended(12)] == [n != 6 for n in range(1, 13)]
     assert began(6) == 3 + 3, "three times in its range, and three times alone"
-    assert "one by one" in worker.log or "alone" in worker.log
+    assert "entries one at a time" in worker.log
     assert worker.stop() == 0
 
 
@@ -170,7 +170,7 @@ def test_sigterm_lets_the_entry_end_and_hands_back_the_rest_of_its_range(follow)
     second = follow("*/entries", lease=60)
     done_with(10)
     assert ended(10) == [1] * 10
-    assert "again" not in second.log, "it was given back, so it was not lost"
+    assert "reclaimed" not in second.log, "it was given back, so it was not lost"
     assert second.stop() == 0
 
 
