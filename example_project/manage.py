@@ -1,5 +1,5 @@
 #!/usr/bin/env python
-"""The record shop: `python manage.py demo` shows the whole."""
+"""Management script for the record shop. Run `python manage.py demo` for a full demonstration."""
 
 import os
 import sys

@@ -1,8 +1,8 @@
 """
-Settings of the record shop.
+Settings for the record shop.
 
-Nothing to set up: without `DATABASE_URL` a PostgreSQL of its own starts in `.pgdata` and stops with its last user.
-Everything the shop writes stands below `SHOP_HOME` (this folder, unless the environment names another).
+Without `DATABASE_URL`, an embedded PostgreSQL server starts in `.pgdata`. It stops when the last process that uses it
+exits. The shop writes all its files under `SHOP_HOME`, which defaults to the project directory.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ INSTALLED_APPS = [
     "shop",
 ]
 if django.VERSION < (6,):
-    INSTALLED_APPS.append("django_tasks")  # the backport: django.tasks came with Django 6.0
+    INSTALLED_APPS.append("django_tasks")  # Backport of django.tasks, which was added in Django 6.0.
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
@@ -72,7 +72,7 @@ DATABASES["default"].setdefault("CONN_MAX_AGE", 60)
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
-PGBUS = {"VISIBILITY_TIMEOUT": 10}  # a job of a machine that vanished is taken over after ten seconds
+PGBUS = {"VISIBILITY_TIMEOUT": 10}  # If a worker stops responding, its jobs are requeued after ten seconds.
 
 _MAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
 _MAIL_FOLDER = str(SHOP_HOME / "var" / "mail")

@@ -1,4 +1,4 @@
-"""The front page, the admin, and the addresses for monitors."""
+"""URLs for the front page, the admin and the monitoring endpoints."""
 
 from django.contrib import admin
 from django.urls import include, path

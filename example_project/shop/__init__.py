@@ -1,8 +1,9 @@
 """
-A small record shop.
+A small record shop that demonstrates django-pgbus.
 
-A file of orders goes in, one task per row: validated, priced, written with its customer, charged to the customer's
-account, paid at a gateway that sometimes fails, and receipted by mail. Broken rows end as dead letters with their reason.
-Stock, sales figures, greetings and an audit hear of an order by events, each by itself.
-Nothing is lost and no order is written twice, whichever worker dies when: `shop/closing.py` adds it up.
+The shop imports a CSV file of orders with one job per row. It validates and saves each order, charges it through an
+unreliable payment gateway, and emails a receipt. Invalid rows become dead letters. Event handlers update the stock, the
+sales figures and an audit log, and send welcome emails.
+
+No order is lost or saved twice, even if a worker is killed. `shop/closing.py` checks this after the demo.
 """

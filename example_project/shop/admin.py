@@ -1,4 +1,4 @@
-"""The shop's own pages in the admin, beside those of pgbus."""
+"""Admin pages for the shop's models."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class CustomerAdmin(admin.ModelAdmin):
 
 @admin.register(Order)
 class OrderAdmin(admin.ModelAdmin):
-    """Orders as the file had them."""
+    """Imported orders."""
 
     list_display = ("order_id", "customer", "placed_on", "quantity", "unit_price", "amount")
     list_select_related = ("customer",)
@@ -27,7 +27,7 @@ class OrderAdmin(admin.ModelAdmin):
 
 @admin.register(Payment)
 class PaymentAdmin(admin.ModelAdmin):
-    """What the gateway confirmed."""
+    """Payments that the gateway confirmed."""
 
     list_display = ("reference", "order", "amount", "paid_at")
     list_select_related = ("order",)
@@ -37,7 +37,7 @@ class PaymentAdmin(admin.ModelAdmin):
 
 @admin.register(Receipt)
 class ReceiptAdmin(admin.ModelAdmin):
-    """What was mailed."""
+    """Receipts that were emailed."""
 
     list_display = ("order", "sent_to", "sent_at")
     list_select_related = ("order",)
@@ -47,7 +47,7 @@ class ReceiptAdmin(admin.ModelAdmin):
 
 @admin.register(Run)
 class RunAdmin(admin.ModelAdmin):
-    """Which limited jobs were at work when."""
+    """Start and end times of concurrency-limited jobs."""
 
     list_display = ("task", "key", "began", "ended")
     list_filter = ("task",)
@@ -56,7 +56,7 @@ class RunAdmin(admin.ModelAdmin):
 
 @admin.register(StockMovement)
 class StockMovementAdmin(admin.ModelAdmin):
-    """What each order took from the stock."""
+    """The quantity that each order removed from stock."""
 
     list_display = ("order", "quantity", "taken_at")
     list_select_related = ("order",)
@@ -66,7 +66,7 @@ class StockMovementAdmin(admin.ModelAdmin):
 
 @admin.register(SalesDay)
 class SalesDayAdmin(admin.ModelAdmin):
-    """What was sold on each day."""
+    """Sales figures per day."""
 
     list_display = ("day", "orders", "quantity", "amount")
     date_hierarchy = "day"
@@ -74,7 +74,7 @@ class SalesDayAdmin(admin.ModelAdmin):
 
 @admin.register(DayTotal)
 class DayTotalAdmin(admin.ModelAdmin):
-    """What the readers of the ledger have added up."""
+    """Daily totals computed by the ledger's consumer groups."""
 
     list_display = ("day", "kept_by", "orders", "amount")
     list_filter = ("kept_by",)
@@ -83,7 +83,7 @@ class DayTotalAdmin(admin.ModelAdmin):
 
 @admin.register(Welcome)
 class WelcomeAdmin(admin.ModelAdmin):
-    """Who was welcomed."""
+    """Welcome emails that were sent."""
 
     list_display = ("customer", "sent_to", "sent_at")
     list_select_related = ("customer",)
@@ -93,7 +93,7 @@ class WelcomeAdmin(admin.ModelAdmin):
 
 @admin.register(AuditEntry)
 class AuditEntryAdmin(admin.ModelAdmin):
-    """Which events there were."""
+    """The audit log of order events."""
 
     list_display = ("topic", "event_id", "published_at", "noted_at")
     list_filter = ("topic",)

@@ -1,4 +1,4 @@
-"""The app."""
+"""App configuration for the shop."""
 
 from django.apps import AppConfig
 

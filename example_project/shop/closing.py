@@ -1,8 +1,8 @@
 """
-The closing table: does everything add up?
+Build the summary that the demo prints at the end, and check that its figures add up.
 
-The file is read once more, by itself, and compared with what the shop, the queue, the gateway and the mail folder
-hold. Each sum that is off becomes a sentence in `problems`.
+The order file is read again and compared with the shop's tables, the job tables, the gateway's records and the mail
+folder. Each mismatch adds a message to the summary's `problems`.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from shop.importing import Imported
 from shop.jobs import PATH, open_jobs
 from shop.models import Customer, Order, Payment, Receipt
 from shop.orders import as_row
-from shop.table import Closing, why
-from shop.tasks import CALLS_AT_ONCE
+from shop.table import Summary, describe_dead_letter
+from shop.tasks import MAX_GATEWAY_CALLS
 
 ROW_TASKS = (f"{PATH}import_order", f"{PATH}write_order")
 
 
 @dataclass(slots=True)
 class Expected:
-    """What a file asks for: the rows of each order number, which rows are orders, and how many lines are none."""
+    """The expected result of importing a file: its valid rows by order number and by line, and the invalid count."""
 
     orders: dict[int, Counter[rows.OrderRow]] = field(default_factory=dict)
     lines: dict[int, rows.OrderRow] = field(default_factory=dict)
@@ -43,7 +43,7 @@ class Expected:
 
 
 def expected(path: Path) -> Expected:
-    """Return what the file asks for."""
+    """Read an order file and return the result that importing it should have."""
     asked = Expected()
     for line, row in rows.read(path):
         try:
@@ -64,34 +64,34 @@ def close(
     killed: int,
     again: Imported | None = None,
     repeated: int = 0,
-) -> Closing:
+) -> Summary:
     """
-    Return the table for one import into an empty shop, after its last job has ended.
+    Return the summary of one import into an empty shop. Call this after the last job has ended.
 
-    `again` is what became of the same file when it was imported once more before anybody worked, `repeated` how many
-    events of new orders were published once more.
+    `again` is the result of importing the same file a second time before the workers started. `repeated` is the number
+    of `orders.created` events that were published twice.
     """
-    closing = Closing()
+    summary = Summary()
     dead = list(DeadLetter.objects.filter(task__startswith=PATH).order_by("id"))
-    _add_rows(closing, path, imported, [letter for letter in dead if letter.task in ROW_TASKS])
-    _add_batch(closing, imported, dead)
+    _add_rows(summary, path, imported, [letter for letter in dead if letter.task in ROW_TASKS])
+    _add_batch(summary, imported, dead)
     if again is not None:
-        _add_second_import(closing, again)
+        _add_second_import(summary, again)
     uncharged = {_order_of(letter) for letter in dead if letter.task == f"{PATH}charge_customer"}
-    _add_customers(closing, uncharged)
+    _add_customers(summary, uncharged)
     stuck = {_order_of(letter) for letter in dead if letter.task not in ROW_TASKS}
-    _add_payments(closing, gateway, stuck)
-    _add_receipts(closing, stuck)
-    closing.reasons = [why(letter) for letter in dead]
-    add_events(closing, repeated)
-    add_ledger(closing)
-    _add_limits(closing)
-    _add_jobs(closing, dead, killed)
-    closing.reasons += [f"line {line} refused: {reason}" for line, reason in imported.refused]
-    return closing
+    _add_payments(summary, gateway, stuck)
+    _add_receipts(summary, stuck)
+    summary.reasons = [describe_dead_letter(letter) for letter in dead]
+    add_events(summary, repeated)
+    add_ledger(summary)
+    _add_limits(summary)
+    _add_jobs(summary, dead, killed)
+    summary.reasons += [f"line {line} refused: {reason}" for line, reason in imported.refused]
+    return summary
 
 
-def _add_rows(closing: Closing, path: Path, imported: Imported, dead: list[DeadLetter]) -> None:
+def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadLetter]) -> None:
     asked = expected(path)
     orders = {order.order_id: as_row(order) for order in Order.objects.iterator()}
     results = [json.loads(text) for text in _results("write_order")]
@@ -100,105 +100,105 @@ def _add_rows(closing: Closing, path: Path, imported: Imported, dead: list[DeadL
     waiting = sum(count for task, count in open_jobs().items() if task in ROW_TASKS)
     lost = imported.enqueued - len(orders) - again - len(dead) - waiting
 
-    closing.add("rows in the file", imported.read)
-    closing.add("  refused by the importer", len(imported.refused))
-    closing.add("  refused as duplicates", len(imported.duplicates), "their order was being imported already")
-    closing.add("  enqueued", imported.enqueued, _escaped(imported))
-    closing.add("orders written", len(orders))
-    closing.add("rows whose order was there", again, "the same row twice: one order")
-    closing.add("rows that became dead letters", len(dead))
-    closing.add("rows still waiting", waiting)
-    closing.add("rows lost", lost)
+    summary.add("rows in the file", imported.read)
+    summary.add("  refused by the importer", len(imported.refused))
+    summary.add("  refused as duplicates", len(imported.duplicates), "the same order was already enqueued")
+    summary.add("  enqueued", imported.enqueued, _escaped(imported))
+    summary.add("orders written", len(orders))
+    summary.add("rows with an existing order", again, "repeated rows do not create a second order")
+    summary.add("rows that became dead letters", len(dead))
+    summary.add("rows still waiting", waiting)
+    summary.add("rows lost", lost)
 
-    strange = [number for number, row in orders.items() if row not in asked.orders.get(number, ())]
-    repeated = sum(asked.orders[number][row] - 1 for number, row in orders.items() if number not in strange)
+    unexpected = [number for number, row in orders.items() if row not in asked.orders.get(number, ())]
+    repeated = sum(asked.orders[number][row] - 1 for number, row in orders.items() if number not in unexpected)
     other = sum(kinds.total() for kinds in asked.orders.values()) - len(orders) - repeated
     duplicates = [asked.lines[line] for line in imported.duplicates if line in asked.lines]
     same = sum(orders.get(row.order_id) == row for row in duplicates)
-    closing.require("rows read", imported.read, imported.enqueued + len(imported.duplicates) + len(imported.refused))
-    closing.require("rows still waiting", waiting, 0)
-    closing.require("rows lost", lost, 0)
-    closing.require("orders that are not in the file", strange, [])
-    closing.require("orders", sorted(orders), sorted(asked.orders))
-    closing.require("runs that wrote each order", written, Counter(dict.fromkeys(orders, 1)))
-    closing.require("rows whose order was there", again, repeated - same)
+    summary.require("rows read", imported.read, imported.enqueued + len(imported.duplicates) + len(imported.refused))
+    summary.require("rows still waiting", waiting, 0)
+    summary.require("rows lost", lost, 0)
+    summary.require("orders that are not in the file", unexpected, [])
+    summary.require("orders", sorted(orders), sorted(asked.orders))
+    summary.require("runs that wrote each order", written, Counter(dict.fromkeys(orders, 1)))
+    summary.require("rows with an existing order", again, repeated - same)
     refused = len(imported.refused) + len(imported.duplicates) - same
-    closing.require("dead letters and refused rows", len(dead) + refused, asked.broken + other)
+    summary.require("dead letters and refused rows", len(dead) + refused, asked.broken + other)
 
 
-def _add_batch(closing: Closing, imported: Imported, dead: list[DeadLetter]) -> None:
+def _add_batch(summary: Summary, imported: Imported, dead: list[DeadLetter]) -> None:
     progress = Batch.get(imported.batch).progress()
     reports = receipts.mailed(Path(settings.SHOP_MAIL_FOLDER), "import")[imported.batch]
-    closing.add("members of the batch", progress.total)
-    closing.add("  of these failed", progress.failed, "their rows are no orders")
-    closing.add("reports mailed", reports, f"sent twice: {max(reports - 1, 0)}")
-    closing.require("members of the batch", progress.total, imported.enqueued)
-    closing.require("members that ended", progress.done, progress.total)
-    closing.require("members that failed", progress.failed, sum(each.batch_id == imported.batch for each in dead))
-    closing.require("whether the batch is finished", progress.finished_at is not None, True)
-    closing.require("whether its report was mailed", reports > 0, True)
+    summary.add("jobs in the batch", progress.total)
+    summary.add("  of these failed", progress.failed, "invalid rows")
+    summary.add("reports mailed", reports, f"sent twice: {max(reports - 1, 0)}")
+    summary.require("jobs in the batch", progress.total, imported.enqueued)
+    summary.require("batch jobs that ended", progress.done, progress.total)
+    summary.require("batch jobs that failed", progress.failed, sum(each.batch_id == imported.batch for each in dead))
+    summary.require("whether the batch is finished", progress.finished_at is not None, True)
+    summary.require("whether its report was mailed", reports > 0, True)
 
 
-def _add_second_import(closing: Closing, again: Imported) -> None:
-    closing.add("rows imported once more", again.read)
-    closing.add("  of these refused", len(again.duplicates), "all of them were being imported already")
-    closing.require("rows that a second import enqueued", again.enqueued, 0)
+def _add_second_import(summary: Summary, again: Imported) -> None:
+    summary.add("rows in the second import", again.read)
+    summary.add("  of these refused", len(again.duplicates), "all were already enqueued")
+    summary.require("rows that a second import enqueued", again.enqueued, 0)
 
 
-def _add_customers(closing: Closing, uncharged: set[int]) -> None:
+def _add_customers(summary: Summary, uncharged: set[int]) -> None:
     kept = {each.customer_id: (each.orders_placed, each.spent, each.charged) for each in Customer.objects.iterator()}
     charged = Sum("amount", filter=~Q(order_id__in=uncharged), default=Decimal())
     sums = Order.objects.values("customer_id").annotate(number=Count("*"), spent=Sum("amount"), charged=charged)
     summed = {each["customer_id"]: (each["number"], each["spent"], each["charged"]) for each in sums.order_by()}
     totals = Order.objects.aggregate(amount=Sum("amount", default=Decimal()), quantity=Sum("quantity", default=0))
-    closing.add("customers", len(kept))
-    closing.add("amount", totals["amount"])
-    closing.add("quantity", totals["quantity"])
-    closing.require("totals kept with the customers", kept, summed)
+    summary.add("customers", len(kept))
+    summary.add("amount", totals["amount"])
+    summary.add("quantity", totals["quantity"])
+    summary.require("customer totals", kept, summed)
 
 
-def _add_payments(closing: Closing, gateway: Gateway, stuck: set[int]) -> None:
+def _add_payments(summary: Summary, gateway: Gateway, stuck: set[int]) -> None:
     payments = dict(Payment.objects.values_list("order_id", "amount"))
     due = {order: amount for order, amount in Order.objects.values_list("order_id", "amount") if amount}
     free = Order.objects.count() - len(due)
     asked = gateway.asked.total()
-    closing.add("payments", len(payments), f"and {free} free of charge" if free else "")
-    closing.add("gateway asked", asked)
-    closing.add("  confirmed, and recorded", len(payments))
-    closing.add("  failed, and asked again", gateway.failed)
-    closing.add("  asked again after a kill", gateway.confirmed - len(payments), "all the same charged once")
+    summary.add("payments", len(payments), f"and {free} free of charge" if free else "")
+    summary.add("gateway requests", asked)
+    summary.add("  confirmed and recorded", len(payments))
+    summary.add("  failed and retried", gateway.failed)
+    summary.add("  repeated after a kill", gateway.confirmed - len(payments), "still charged only once")
     owed = {order: amount for order, amount in due.items() if order in payments or order not in stuck}
-    closing.require("payments", payments, owed)
-    closing.require("questions to the gateway", asked, gateway.confirmed + gateway.failed)
+    summary.require("payments", payments, owed)
+    summary.require("gateway requests", asked, gateway.confirmed + gateway.failed)
     charged = {order: Decimal(cents) / 100 for order, cents in gateway.charged.items() if order in payments}
-    closing.require("charges at the gateway", charged, payments)
+    summary.require("charges at the gateway", charged, payments)
 
 
-def _add_receipts(closing: Closing, stuck: set[int]) -> None:
+def _add_receipts(summary: Summary, stuck: set[int]) -> None:
     noted = set(Receipt.objects.values_list("order_id", flat=True))
     mails = receipts.mailed(Path(settings.SHOP_MAIL_FOLDER))
-    closing.add("receipts", len(noted))
-    closing.add("mails", mails.total(), "sent twice: " + str(mails.total() - len(mails)))
+    summary.add("receipts", len(noted))
+    summary.add("mails", mails.total(), "sent twice: " + str(mails.total() - len(mails)))
     orders = set(Order.objects.values_list("order_id", flat=True))
-    closing.require("receipts", noted, orders - (stuck - noted))
-    closing.require("receipts without a mail", noted - set(mails), set())
+    summary.require("receipts", noted, orders - (stuck - noted))
+    summary.require("receipts without a mail", noted - set(mails), set())
 
 
-def _add_limits(closing: Closing) -> None:
-    charges, calls = (runs.most_at_once(task) for task in ("charge_customer", "call_gateway"))
-    closing.add("most charges of a customer at once", charges)
-    closing.add("most gateway calls at once", calls)
-    closing.require_at_most("charges of one customer at once", charges, 1)
-    closing.require_at_most("gateway calls at once", calls, CALLS_AT_ONCE)
+def _add_limits(summary: Summary) -> None:
+    charges, calls = (runs.peak_concurrency(task) for task in ("charge_customer", "call_gateway"))
+    summary.add("peak parallel charges per customer", charges)
+    summary.add("peak parallel gateway calls", calls)
+    summary.require_at_most("charges of one customer at once", charges, 1)
+    summary.require_at_most("gateway calls at once", calls, MAX_GATEWAY_CALLS)
 
 
-def _add_jobs(closing: Closing, dead: list[DeadLetter], killed: int) -> None:
+def _add_jobs(summary: Summary, dead: list[DeadLetter], killed: int) -> None:
     waiting = sum(open_jobs().values())
-    closing.add("worker processes killed", killed, "by the demonstration; yours are not counted")
-    closing.add("jobs done", Archived.objects.filter(task__startswith=PATH).count())
-    closing.add("jobs that became dead letters", len(dead))
-    closing.add("jobs still waiting", waiting, "copies of events too")
-    closing.require("jobs still waiting", waiting, 0)
+    summary.add("worker processes killed", killed, "by the demo; manual kills are not counted")
+    summary.add("jobs done", Archived.objects.filter(task__startswith=PATH).count())
+    summary.add("jobs that became dead letters", len(dead))
+    summary.add("jobs still waiting", waiting, "including event deliveries")
+    summary.require("jobs still waiting", waiting, 0)
 
 
 def _results(task: str) -> Iterator[str]:
@@ -213,4 +213,4 @@ def _order_of(letter: DeadLetter) -> int:
 def _escaped(imported: Imported) -> str:
     if not imported.escaped:
         return ""
-    return f"line {', '.join(map(str, imported.escaped))}: characters that cannot be stored were written out"
+    return f"line {', '.join(map(str, imported.escaped))}: characters that PostgreSQL cannot store were escaped"

@@ -1,7 +1,8 @@
 """
-The closing table's second half: what the handlers of events made of what was published.
+Summary checks for events and their handlers.
 
-One event for each order and each payment, a copy for each handler, and of every copy it is known what became of it.
+There must be one event per order and one per payment. Each subscribed handler must have received its own copy of the
+event, and every copy must be accounted for.
 """
 
 from __future__ import annotations
@@ -21,28 +22,28 @@ from shop import receipts, welcomes
 from shop.events import CREATED, PAID
 from shop.jobs import HANDLERS, open_jobs
 from shop.models import AuditEntry, Customer, Order, Payment, SalesDay, StockMovement, Welcome
-from shop.table import Closing, why
+from shop.table import Summary, describe_dead_letter
 
-OF_NEW_ORDERS: Final = ("take_from_stock", "count_sales", "welcome", "audit")
-MOST_REASONS: Final = 5  # shown
+ORDER_CREATED_HANDLERS: Final = ("take_from_stock", "count_sales", "welcome", "audit")
+MAX_LISTED_FAILURES: Final = 5  # The summary lists at most this many failed event deliveries.
 
-Copies = Counter[tuple[str, str]]  # by handler, and by what became of them
+Copies = Counter[tuple[str, str]]  # Keyed by (handler, outcome).
 
 
-def add_events(closing: Closing, repeated: int) -> None:
-    """Add what became of the events; `repeated` of those of new orders were published twice."""
+def add_events(summary: Summary, repeated: int) -> None:
+    """Add the event checks to the summary. `repeated` is the number of `orders.created` events published twice."""
     dead = list(DeadLetter.objects.filter(task__startswith=HANDLERS).order_by("id"))
-    _add_copies(closing, repeated)
-    _add_stock_and_sales(closing)
-    _add_audit(closing)
-    _add_welcomes(closing)
-    _add_failures(closing, dead)
-    closing.reasons += [why(letter) for letter in dead[:MOST_REASONS]]
-    if len(dead) > MOST_REASONS:
-        closing.reasons.append(f"and {len(dead) - MOST_REASONS} more of handlers")
+    _add_copies(summary, repeated)
+    _add_stock_and_sales(summary)
+    _add_audit(summary)
+    _add_welcomes(summary)
+    _add_failures(summary, dead)
+    summary.reasons += [describe_dead_letter(letter) for letter in dead[:MAX_LISTED_FAILURES]]
+    if len(dead) > MAX_LISTED_FAILURES:
+        summary.reasons.append(f"and {len(dead) - MAX_LISTED_FAILURES} more failed event deliveries")
 
 
-def _add_copies(closing: Closing, repeated: int) -> None:
+def _add_copies(summary: Summary, repeated: int) -> None:
     orders, payments = Order.objects.count(), Payment.objects.count()
     topics = Counter(topic for topic, _ in _published())
     copies = _copies()
@@ -50,61 +51,61 @@ def _add_copies(closing: Closing, repeated: int) -> None:
     found: Counter[str] = Counter()
     for (handler, _), number in copies.items():
         found[handler] += number
-    wanted = Counter(dict.fromkeys(OF_NEW_ORDERS, orders + repeated)) + Counter(audit=payments)
+    wanted = Counter(dict.fromkeys(ORDER_CREATED_HANDLERS, orders + repeated)) + Counter(audit=payments)
     lost = wanted.total() - found.total()
-    closing.add("events published", topics.total(), f"{topics[CREATED]:,} {CREATED}, {topics[PAID]:,} {PAID}")
-    closing.add("  published once more", repeated, "under the same ids")
-    closing.add("copies for handlers", found.total(), f"{len(found)} handlers")
-    closing.add("  done", sum(number for (_, outcome), number in copies.items() if outcome == "succeeded"))
-    closing.add("  skipped as duplicates", sum(skipped.values()), ", ".join(skipped))
-    closing.add(
+    summary.add("events published", topics.total(), f"{topics[CREATED]:,} {CREATED}, {topics[PAID]:,} {PAID}")
+    summary.add("  republished", repeated, "with the same event ids")
+    summary.add("event deliveries", found.total(), f"{len(found)} handlers")
+    summary.add("  done", sum(number for (_, outcome), number in copies.items() if outcome == "succeeded"))
+    summary.add("  skipped as duplicates", sum(skipped.values()), ", ".join(skipped))
+    summary.add(
         "  that became dead letters", sum(number for (_, outcome), number in copies.items() if outcome == "dead")
     )
-    closing.add("  lost", lost)
-    closing.require("events", topics, Counter({CREATED: orders}) + Counter({PAID: payments}))
-    closing.require("copies of each handler", found, wanted)
-    closing.require("copies skipped as duplicates", skipped, {"count_sales": repeated} if repeated else {})
+    summary.add("  lost", lost)
+    summary.require("events", topics, Counter({CREATED: orders}) + Counter({PAID: payments}))
+    summary.require("deliveries per handler", found, wanted)
+    summary.require("copies skipped as duplicates", skipped, {"count_sales": repeated} if repeated else {})
     counted = EventCount.objects.filter(status=EventCount.Status.SKIPPED, name__startswith=HANDLERS)
-    closing.require("skipped copies, as pgbus counted them", _sum(counted, "amount"), sum(skipped.values()))
+    summary.require("skipped copies, as pgbus counted them", _sum(counted, "amount"), sum(skipped.values()))
 
 
-def _add_stock_and_sales(closing: Closing) -> None:
+def _add_stock_and_sales(summary: Summary) -> None:
     taken = dict(StockMovement.objects.values_list("order_id", "quantity"))
     ordered = dict(Order.objects.values_list("order_id", "quantity"))
     sums = {"number": Count("*"), "pieces": Sum("quantity"), "worth": Sum("amount")}
     by_day = Order.objects.values("placed_on").annotate(**sums).order_by()
     summed = {each["placed_on"]: [each[name] for name in sums] for each in by_day}
     kept = {each.day: [each.orders, each.quantity, each.amount] for each in SalesDay.objects.iterator()}
-    closing.add("taken from stock", sum(taken.values()), f"for {len(taken):,} orders")
-    closing.add("days with sales", len(kept))
-    closing.add("  orders of these days", sum(orders for orders, *_ in kept.values()))
-    closing.add("  quantity of these days", sum(quantity for _, quantity, _ in kept.values()))
-    closing.add("  amount of these days", sum((amount for *_, amount in kept.values()), Decimal()))
-    closing.require("quantities taken from stock", taken, ordered)
-    closing.require("sales by day", kept, summed)
+    summary.add("taken from stock", sum(taken.values()), f"for {len(taken):,} orders")
+    summary.add("days with sales", len(kept))
+    summary.add("  total orders", sum(orders for orders, *_ in kept.values()))
+    summary.add("  total quantity", sum(quantity for _, quantity, _ in kept.values()))
+    summary.add("  total sales", sum((amount for *_, amount in kept.values()), Decimal()))
+    summary.require("quantities taken from stock", taken, ordered)
+    summary.require("sales by day", kept, summed)
 
 
-def _add_audit(closing: Closing) -> None:
+def _add_audit(summary: Summary) -> None:
     entries = list(AuditEntry.objects.values_list("topic", "event_id", "payload__order_id"))
-    told = Counter((topic, order) for topic, _, order in entries)
+    audited = Counter((topic, order) for topic, _, order in entries)
     orders, payments = (model.objects.values_list("pk", flat=True) for model in (Order, Payment))
-    closing.add("entries of the audit", len(entries))
-    closing.require("events in the audit", {(topic, event) for topic, event, _ in entries}, _published())
+    summary.add("audit log entries", len(entries))
+    summary.require("events in the audit", {(topic, event) for topic, event, _ in entries}, _published())
     wanted = Counter(chain(((CREATED, pk) for pk in orders), ((PAID, pk) for pk in payments)))
-    closing.require("orders and payments in the audit", told, wanted)
+    summary.require("orders and payments in the audit", audited, wanted)
 
 
-def _add_welcomes(closing: Closing) -> None:
+def _add_welcomes(summary: Summary) -> None:
     noted = set(Welcome.objects.values_list("customer_id", flat=True))
     mails = receipts.mailed(Path(settings.SHOP_MAIL_FOLDER), "welcome")
     customers = Customer.objects.values_list("pk", flat=True)
-    closing.add("customers welcomed", len(noted))
-    closing.add("welcome mails", mails.total(), f"sent twice: {mails.total() - len(mails)}")
-    closing.require("customers welcomed", noted, {pk for pk in customers if not welcomes.is_refused(pk)})
-    closing.require("welcomes without a mail", noted - set(mails), set())
+    summary.add("customers welcomed", len(noted))
+    summary.add("welcome mails", mails.total(), f"sent twice: {mails.total() - len(mails)}")
+    summary.require("customers welcomed", noted, {pk for pk in customers if not welcomes.is_refused(pk)})
+    summary.require("welcomes without a mail", noted - set(mails), set())
 
 
-def _add_failures(closing: Closing, dead: list[DeadLetter]) -> None:
+def _add_failures(summary: Summary, dead: list[DeadLetter]) -> None:
     events = {letter.event_id for letter in dead}
     failed = {(letter.task.removeprefix(HANDLERS), _customer_of(letter)) for letter in dead}
     others = Archived.objects.filter(event_id__in=events, outcome=Archived.Outcome.SUCCEEDED).exclude(
@@ -112,15 +113,15 @@ def _add_failures(closing: Closing, dead: list[DeadLetter]) -> None:
     )
     done = others.values("event_id", "task").distinct().count()
     names = ", ".join(sorted({handler for handler, _ in failed}))
-    closing.add("events of which one handler failed", len(events), names)
-    closing.add("  handlers that had done theirs", done, "the others of the same events")
+    summary.add("events with a failed handler", len(events), names)
+    summary.add("  other handlers that succeeded", done, "for the same events")
     refused = {pk for pk in Customer.objects.values_list("pk", flat=True) if welcomes.is_refused(pk)}
-    closing.require("handlers that failed", failed, {("welcome", pk) for pk in refused})
-    closing.require("others that had done theirs", done, (len(OF_NEW_ORDERS) - 1) * len(events))
+    summary.require("handlers that failed", failed, {("welcome", pk) for pk in refused})
+    summary.require("other handlers that succeeded", done, (len(ORDER_CREATED_HANDLERS) - 1) * len(events))
 
 
 def _published() -> set[tuple[str, Any]]:
-    """Return topic and id of every event of which there is a copy, whatever became of it."""
+    """Return the (topic, event id) of every event that has at least one delivery, in any state."""
     tables = [
         model.objects.filter(task__startswith=HANDLERS).values_list("topic", "event_id").order_by()
         for model in (Message, Delayed, Archived, DeadLetter)
@@ -129,7 +130,7 @@ def _published() -> set[tuple[str, Any]]:
 
 
 def _copies() -> Copies:
-    """Return how many copies of events each handler got, by what became of them."""
+    """Count the event deliveries by handler and outcome."""
     archived = Archived.objects.filter(task__startswith=HANDLERS).values("task", "outcome").annotate(number=Count("*"))
     found: Copies = Counter()
     for each in archived.order_by():

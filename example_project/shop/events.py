@@ -1,8 +1,8 @@
 """
-What the shop tells everybody: an order was written, an order was paid.
+The events that the shop publishes: `orders.created` and `orders.paid`.
 
-Both are called in the transaction that writes what they tell of, so there is one event for each order and each payment,
-whichever worker dies when. Who hears of it stands in `handlers.py`; nothing here knows.
+Each event is published in the transaction that saves the order or payment. There is therefore exactly one event for
+each, even if a worker is killed. The subscribers are in `handlers.py`; this module does not depend on them.
 """
 
 from __future__ import annotations
@@ -18,10 +18,14 @@ PAID: Final = "orders.paid"
 
 
 def order_created(row: OrderRow, nth_of_customer: int) -> int:
-    """Tell that an order was written, and the how manieth of its customer; return how many handlers will hear of it."""
+    """
+    Publish `orders.created` and return the number of handlers that will receive it.
+
+    `nth_of_customer` is 1 for a customer's first order, 2 for the second, and so on.
+    """
     return publish(CREATED, {**row.as_json(), "nth_of_customer": nth_of_customer})
 
 
 def order_paid(order: Order, reference: str) -> int:
-    """Tell that the payment of an order was recorded; return how many handlers will hear of it."""
+    """Publish `orders.paid` and return the number of handlers that will receive it."""
     return publish(PAID, {"order_id": order.order_id, "amount": str(order.amount), "reference": reference})

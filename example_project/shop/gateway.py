@@ -1,9 +1,8 @@
 """
-A payment gateway to practise on: local, idempotent by order number, and flaky.
+A simulated payment gateway. It runs locally, charges each order number only once, and sometimes fails.
 
-Of a hundred answers two are failures, chosen by seeded chance for (order, how often it was asked), so a run can be
-repeated. Half of the failures come *after* the charge, as a lost answer would: the caller has to ask again, and must
-not pay twice.
+Two percent of requests fail. The failures are seeded by order number and request count, so they are reproducible. Half
+of them happen after the charge, like a lost response: the caller must retry without paying twice.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from typing import Any
 
 
 class Gateway:
-    """The gateway and what it was asked; `with Gateway() as gateway` serves until the block ends."""
+    """The gateway server and its request counts. Use it as a context manager to serve requests."""
 
     def __init__(self, *, port: int = 0, failures: float = 0.02, seed: int = 1997, latency: float = 0.005) -> None:
         self.failures = failures
@@ -42,7 +41,7 @@ class Gateway:
         self._server.server_close()
 
     def charge(self, order: int, cents: int) -> tuple[HTTPStatus, dict[str, Any]]:
-        """Return status and answer to one question, and remember it."""
+        """Handle and count one charge request. Return the HTTP status and the response body."""
         time.sleep(self.latency)
         with self._lock:
             self.asked[order] += 1
@@ -54,17 +53,17 @@ class Gateway:
                 return HTTPStatus.CONFLICT, {"error": f"order {order} was charged with another amount"}
             if outcome < self.failures:
                 self.failed += 1
-                return HTTPStatus.GATEWAY_TIMEOUT, {"error": "charged, but the answer got lost"}
+                return HTTPStatus.GATEWAY_TIMEOUT, {"error": "charged, but the response was lost"}
             self.confirmed += 1
             return HTTPStatus.OK, {"reference": f"charge-{order}"}
 
 
 class _Server(ThreadingHTTPServer):
     daemon_threads = True
-    request_queue_size = 128  # every worker thread may call at once
+    request_queue_size = 128  # All worker threads may connect at the same time.
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Say nothing of a caller that hung up: workers are killed here on purpose."""
+        """Ignore dropped connections, because the demo kills workers on purpose."""
 
 
 def _handler_of(gateway: Gateway) -> type[BaseHTTPRequestHandler]:
@@ -80,6 +79,6 @@ def _handler_of(gateway: Gateway) -> type[BaseHTTPRequestHandler]:
             self.wfile.write(body)
 
         def log_message(self, format: str, *args: Any) -> None:
-            """Keep the terminal for the progress bar."""
+            """Suppress request logging, which would break up the progress bar."""
 
     return Handler

@@ -1,12 +1,12 @@
 """
-Who hears of what, each handler with a copy of the event and a queue to itself.
+Event handlers. Each handler has its own queue and receives its own copy of each event.
 
     orders.created  ->  take_from_stock, count_sales, welcome, audit
     orders.paid     ->  audit
 
-An event comes at least once, and the demonstration publishes some a second time. What that must not change is either written
-so that a second time finds the first (stock, audit), or `idempotent`, so that pgbus runs it once for an event (sales). One
-that fails, as `welcome` does for some customers, is tried again by itself and gives up by itself: the others are done.
+Events are delivered at least once, and the demo publishes some twice. `take_from_stock` and `audit` detect duplicates
+by primary key. `count_sales` is declared `idempotent`, so pgbus runs it only once per event. When a handler fails, as
+`welcome` does for some customers, only that handler is retried.
 """
 
 from __future__ import annotations
@@ -17,32 +17,32 @@ from shop.events import CREATED
 from shop.models import Customer
 
 
-def shortly(error: BaseException, event: Event) -> float:
-    """Return the seconds to the next attempt: a mail host is asked again soon, and not for long."""
+def welcome_backoff(error: BaseException, event: Event) -> float:
+    """Return the retry delay in seconds: exponential backoff, capped at one second."""
     return float(min(0.2 * 2**event.attempt, 1.0))
 
 
 @subscribe(CREATED, queue_name="stock", transactional=True)
 def take_from_stock(event: Event) -> None:
-    """Take what was ordered from the stock."""
+    """Remove the ordered quantity from stock."""
     bookkeeping.take_from_stock(rows.from_json(event.payload))
 
 
 @subscribe(CREATED, queue_name="analytics", idempotent=True, transactional=True)
 def count_sales(event: Event) -> None:
-    """Add the order to the totals of its day: adding twice would be wrong, and nothing but the event's id would tell."""
+    """Add the order to its day's sales. `idempotent=True` stops a duplicate event from being counted twice."""
     bookkeeping.count_sale(rows.from_json(event.payload))
 
 
-# An attempt that is killed counts too: some are left for the host to refuse, however often a worker dies.
-@subscribe(CREATED, queue_name="mail", max_attempts=6, backoff=shortly)
+# A killed attempt also counts. Six attempts leave enough for the demo to show the mail server's error.
+@subscribe(CREATED, queue_name="mail", max_attempts=6, backoff=welcome_backoff)
 def welcome(event: Event) -> None:
-    """Mail a greeting to the customer of a first order."""
+    """Send a welcome email if this is the customer's first order."""
     if event.payload["nth_of_customer"] == 1:
         welcomes.send(Customer.objects.get(pk=event.payload["customer_id"]))
 
 
 @subscribe("orders.#", transactional=True)
 def audit(event: Event) -> None:
-    """Keep every event there is about orders, those of topics to come too."""
-    bookkeeping.keep(event)
+    """Save every order event in the audit log, including topics that are added later."""
+    bookkeeping.add_to_audit_log(event)

@@ -1,12 +1,12 @@
 """
-From a file to tasks: one task per row, one batch per file.
+Import an order file as one batch, with one job per row.
 
-A file is enqueued whole or not at all: the block of its batch is a transaction. When the last of its rows has been
-validated or has given up, a report is mailed. pgbus refuses what PostgreSQL cannot store (a NUL byte, a broken character)
-before any SQL, naming argument and place; such a row is sent with those characters written out (`\\x00`), so that it
-becomes a dead letter a person can read. What cannot be sent even so is refused, with its reason, and counted. So is a
-row whose order is being imported already: `import_order` is unique per order. Who imports the same orders at the same
-time waits for the end of this transaction.
+The batch's `with` block is a transaction, so a file is enqueued completely or not at all. A concurrent import of the
+same orders waits for that transaction. A report is emailed when every row has been validated or has failed.
+
+pgbus rejects characters that PostgreSQL cannot store, such as a NUL byte. The importer escapes them (`\\x00`) and
+enqueues the row again, so that it becomes a readable dead letter. A row that still cannot be enqueued is counted as
+refused. `import_order` is unique per order, so a row whose order is already enqueued is counted as a duplicate.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Line = tuple[int, dict[str, Any]]
 
 @dataclass(slots=True)
 class Imported:
-    """What became of the rows of a file: `read == enqueued + len(duplicates) + len(refused)`; rows by their lines."""
+    """The result of an import: `read == enqueued + len(duplicates) + len(refused)`. Lists hold line numbers."""
 
     batch: int = 0
     read: int = 0
@@ -40,19 +40,19 @@ class Imported:
     refused: list[tuple[int, str]] = field(default_factory=list)
 
 
-def import_file(path: Path, *, chunk: int = 500, tell: Callable[[Imported], None] | None = None) -> Imported:
+def import_file(path: Path, *, chunk: int = 500, on_chunk: Callable[[Imported], None] | None = None) -> Imported:
     """
-    Enqueue one task per row of the file, all of them or none, and return what became of the rows.
+    Enqueue one job per row of the file in a single transaction, and return the result.
 
-    `tell` is called after each chunk, before anything is committed.
+    `on_chunk` is called after each chunk, before anything is committed.
     """
     imported = Imported()
     name = _escape(path.name)
     with Batch(TITLE + name, properties={"file": name}, on_finish=mail_report, on_failure=mail_broken_rows) as batch:
         for lines in _chunks(rows.read(path), chunk):
             _send(lines, imported)
-            if tell:
-                tell(imported)
+            if on_chunk:
+                on_chunk(imported)
     imported.batch = batch.id or 0
     return imported
 
@@ -61,7 +61,7 @@ def _send(lines: list[Line], imported: Imported) -> None:
     imported.read += len(lines)
     try:
         results = enqueue_many(import_order, [_arguments(*line) for line in lines])
-    except InvalidPayload:  # nothing was written: look for the row
+    except InvalidPayload:  # Nothing was enqueued. Retry row by row to find the invalid one.
         for number, row in lines:
             _send_one(number, row, imported)
         return
@@ -75,7 +75,7 @@ def _send_one(number: int, row: dict[str, Any], imported: Imported) -> None:
         try:
             import_order.enqueue(row, line=number)
         except InvalidPayload:
-            import_order.enqueue(write_out(row), line=number)
+            import_order.enqueue(escape_row(row), line=number)
             imported.escaped.append(number)
     except InvalidPayload as error:
         imported.refused.append((number, str(error)))
@@ -85,8 +85,8 @@ def _send_one(number: int, row: dict[str, Any], imported: Imported) -> None:
         imported.enqueued += 1
 
 
-def write_out(row: dict[str, Any]) -> dict[str, Any]:
-    """Return the row with every character that cannot be stored written as its escape."""
+def escape_row(row: dict[str, Any]) -> dict[str, Any]:
+    """Return a copy of the row in which characters that PostgreSQL cannot store are escaped."""
     return {
         name: [_escape(text) for text in value] if isinstance(value, list) else _escape(value)
         for name, value in row.items()

@@ -1,4 +1,4 @@
-"""The shop's jobs, as the queue has them: tasks, and the copies of events that its handlers get."""
+"""Queries on the shop's jobs and event deliveries, for the demo's progress bar and summary."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ SHOP = "shop."
 PATH = f"{SHOP}tasks."
 HANDLERS = f"{SHOP}handlers."
 
-# What the end of each brings about, at most.
+# The steps that each task can trigger when it succeeds.
 NEXT = {
     "tasks.import_order": ("tasks.write_order",),
     "tasks.write_order": (
@@ -19,7 +19,7 @@ NEXT = {
         "handlers.count_sales",
         "handlers.welcome",
         "handlers.audit",
-        "streams.keep_totals",  # no job: what the entry of the ledger is waited for
+        "streams.keep_totals",  # Not a job, but the demo also waits for the ledger entry to be consumed.
     ),
     "tasks.charge_customer": ("tasks.call_gateway",),
     "tasks.call_gateway": ("tasks.send_receipt", "handlers.audit"),
@@ -27,12 +27,12 @@ NEXT = {
 
 
 def steps(job: str) -> int:
-    """Return how many steps a job has before it, its own included."""
+    """Return the most steps that this job can lead to, counting the job itself."""
     return 1 + sum(map(steps, NEXT.get(job.removeprefix(SHOP), ())))
 
 
 def open_jobs() -> dict[str, int]:
-    """Return how many jobs of each path have not ended. One statement, so none is missed on its way between tables."""
+    """Count unfinished jobs by task path. A single query cannot miss a job that is moving between tables."""
     counts = [
         model.objects.filter(task__startswith=SHOP).values("task").annotate(number=Count("*")).order_by()
         for model in (Message, Delayed, BlockedExecution)
@@ -43,11 +43,12 @@ def open_jobs() -> dict[str, int]:
     return found
 
 
-def steps_to_come() -> int:
+def remaining_steps() -> int:
     """
-    Return how many steps the open jobs have before them, their own included; 0 when none is open.
+    Return the number of steps that remain for all unfinished jobs, or 0 when everything is done.
 
-    A batch that is not finished is a step: its report. It is counted first, so what its end enqueues is not missed.
+    An unfinished batch counts as one step, for its report. Batches are counted before jobs, so that the report is not
+    missed if a batch finishes between the two queries.
     """
     reports = Batch.objects.filter(finished_at=None).count()
     return reports + sum(number * steps(job) for job, number in open_jobs().items())

@@ -1,8 +1,8 @@
 """
-What the shop knows: customers, their orders, what was paid and what was mailed, and which limited jobs ran when.
+The shop's models.
 
-And what the handlers of events keep: the stock, the sales of each day, who was welcomed, and every event there was; and
-what the readers of the ledger add up.
+Tasks write customers, orders, payments, receipts and run times. Event handlers write stock movements, daily sales,
+welcome emails and the audit log. The ledger's consumer groups write daily totals.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from django.utils.translation import gettext_lazy as _
 
 class Customer(models.Model):
     """
-    Somebody who ordered.
+    A customer who has placed at least one order.
 
-    Orders and what they come to are kept up by the transaction that writes an order, what was charged by
-    `charge_customer`, of which one runs at a time for a customer.
+    `orders_placed` and `spent` are updated in the transaction that saves an order. `charged` is updated by
+    `charge_customer`, which runs one job at a time per customer.
     """
 
     customer_id = models.BigIntegerField(_("customer number"), primary_key=True)
@@ -34,12 +34,12 @@ class Customer(models.Model):
 
     @property
     def email(self) -> str:
-        """Return where receipts go."""
+        """Return the customer's email address."""
         return f"customer-{self.customer_id}@example.com"
 
 
 class Order(models.Model):
-    """One order, as the file had it, and its unit price."""
+    """An imported order, with its calculated unit price."""
 
     order_id = models.BigIntegerField(_("order number"), primary_key=True)
     customer = models.ForeignKey(Customer, verbose_name=_("customer"), on_delete=models.PROTECT, related_name="orders")
@@ -62,7 +62,7 @@ class Order(models.Model):
 
 
 class Payment(models.Model):
-    """What the gateway confirmed for an order: at most once."""
+    """A payment that the gateway confirmed. An order has at most one."""
 
     order = models.OneToOneField(Order, verbose_name=_("order"), on_delete=models.PROTECT, primary_key=True)
     amount = models.DecimalField(_("amount"), max_digits=10, decimal_places=2)
@@ -93,7 +93,7 @@ class Receipt(models.Model):
 
 
 class Run(models.Model):
-    """From when to when a limited job was at work, by the database's clock; one that was killed leaves none."""
+    """The start and end time of a concurrency-limited job, by the database's clock. Killed jobs are not recorded."""
 
     id = models.BigAutoField(primary_key=True)
     task = models.CharField(_("task"), max_length=100)
@@ -113,7 +113,7 @@ class Run(models.Model):
 
 
 class StockMovement(models.Model):
-    """What an order took from the stock: once, however often it is told."""
+    """The quantity that an order removed from stock. The primary key prevents duplicates."""
 
     order = models.OneToOneField(Order, verbose_name=_("order"), on_delete=models.PROTECT, primary_key=True)
     quantity = models.IntegerField(_("quantity"))
@@ -128,7 +128,7 @@ class StockMovement(models.Model):
 
 
 class SalesDay(models.Model):
-    """What was sold on a day, kept up order by order."""
+    """The sales figures for one day, updated with each order."""
 
     day = models.DateField(_("day"), primary_key=True)
     orders = models.IntegerField(_("orders"), default=0)
@@ -144,7 +144,7 @@ class SalesDay(models.Model):
 
 
 class DayTotal(models.Model):
-    """What the orders of a day come to, as one group of the ledger's readers has added it up."""
+    """One day's order totals, as computed by one of the ledger's consumer groups."""
 
     id = models.BigAutoField(primary_key=True)
     kept_by = models.CharField(_("kept by"), max_length=20)
@@ -162,7 +162,7 @@ class DayTotal(models.Model):
 
 
 class Welcome(models.Model):
-    """A greeting that was mailed."""
+    """A welcome email that was sent."""
 
     customer = models.OneToOneField(Customer, verbose_name=_("customer"), on_delete=models.PROTECT, primary_key=True)
     sent_to = models.EmailField(_("sent to"))
@@ -177,7 +177,7 @@ class Welcome(models.Model):
 
 
 class AuditEntry(models.Model):
-    """An event, as it was published."""
+    """A published event, saved in the audit log."""
 
     event_id = models.UUIDField(_("event"), primary_key=True)
     topic = models.CharField(_("topic"), max_length=255)

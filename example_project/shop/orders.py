@@ -1,4 +1,4 @@
-"""Writing an order: its row and its customer's totals, once, whoever else writes beside us."""
+"""Save an order and update its customer's totals exactly once, even with concurrent writers."""
 
 from __future__ import annotations
 
@@ -12,18 +12,19 @@ from shop.rows import BrokenRowError, OrderRow
 
 
 def unit_price(row: OrderRow) -> Decimal:
-    """Return what one record cost, to the cent."""
+    """Return the price of one item, rounded to the cent."""
     return (row.amount / row.quantity).quantize(Decimal("0.01"), rounding=ROUND_HALF_UP)
 
 
 @transaction.atomic
 def write(row: OrderRow) -> int:
     """
-    Return how many orders the customer has with this one, 0 if the same order is there already.
+    Save the order and return the customer's new order count, or 0 if the order already exists.
 
-    An order of that number with other values is a BrokenRowError. The customer is made sure of first and its totals
-    are raised last: who waits for another's order holds no lock on a customer that the other needs, so two writers
-    cannot deadlock.
+    Raise BrokenRowError if an order with this number exists with different values.
+
+    The customer is created first, and its totals are updated last. A transaction that waits for another one's order
+    therefore holds no customer lock that the other needs, so the two cannot deadlock.
     """
     Customer.objects.bulk_create([Customer(customer_id=row.customer_id)], ignore_conflicts=True)
     order, is_new = Order.objects.get_or_create(
@@ -39,14 +40,16 @@ def write(row: OrderRow) -> int:
     if is_new:
         customer = Customer.objects.filter(pk=row.customer_id)
         customer.update(orders_placed=F("orders_placed") + 1, spent=F("spent") + row.amount)
-        return customer.values_list("orders_placed", flat=True).get()  # locked by the update, so no other order gets it
+        return customer.values_list(
+            "orders_placed", flat=True
+        ).get()  # The update locked the row, so this count is exact.
     if as_row(order) != row:
         raise BrokenRowError(f"order {row.order_id} is already written with other values")
     return 0
 
 
 def as_row(order: Order) -> OrderRow:
-    """Return the row an order was written from."""
+    """Convert a saved order back to an `OrderRow`."""
     return OrderRow(
         order_id=order.order_id,
         customer_id=order.customer_id,

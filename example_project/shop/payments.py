@@ -1,4 +1,4 @@
-"""Asking the payment gateway, and keeping what it confirmed."""
+"""Charge customers, call the payment gateway and record confirmed payments."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from shop.models import Customer, Order, Payment
 
 
 class GatewayError(Exception):
-    """The gateway gave no confirmation; it may have charged all the same, so ask again for the same order."""
+    """The gateway did not confirm the charge. It may still have charged, so retry with the same order number."""
 
 
 def charge(order: Order) -> Decimal:
     """
-    Enter the order in its customer's account and return what the customer has been charged so far.
+    Add the order to its customer's account and return the total charged so far.
 
-    Reads, adds, writes: two at once for one customer would lose one. Whoever calls makes sure that there is only one.
+    This is an unlocked read-modify-write, so concurrent calls for one customer would lose an update. The concurrency
+    limit on `charge_customer` prevents that.
     """
     customer = Customer.objects.get(pk=order.customer_id)
     customer.charged += order.amount
@@ -28,8 +29,8 @@ def charge(order: Order) -> Decimal:
     return customer.charged
 
 
-def ask_gateway(order: Order) -> str:
-    """Return the gateway's reference for the charge, or raise GatewayError. Asking twice charges once."""
+def request_charge(order: Order) -> str:
+    """Request the charge and return the gateway's reference, or raise GatewayError. It is safe to retry."""
     address = urlsplit(settings.SHOP_GATEWAY_URL)
     connection = http.client.HTTPConnection(address.netloc, timeout=10)
     try:
@@ -47,5 +48,5 @@ def ask_gateway(order: Order) -> str:
 
 
 def record(order: Order, reference: str) -> bool:
-    """Return True if this call recorded the payment, False if it was recorded before."""
+    """Save the payment. Return False if it was already saved."""
     return Payment.objects.get_or_create(order=order, defaults={"amount": order.amount, "reference": reference})[1]

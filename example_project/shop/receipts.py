@@ -1,8 +1,9 @@
 """
-Receipts by mail.
+Receipt emails.
 
-A mail cannot be taken back, so it goes out at least once: a worker killed between sending and noting it sends again.
-The Message-ID is made of the order number, by which a mail program (and the closing table) knows the second copy.
+An email cannot be rolled back, so receipts are sent at least once. If a worker is killed after sending a receipt but
+before recording it, the receipt is sent again. The Message-ID contains the order number, so that mail clients and the
+demo's summary can recognize the duplicate.
 """
 
 from __future__ import annotations
@@ -17,15 +18,15 @@ from shop.models import Order, Receipt
 
 
 def send(order: Order) -> bool:
-    """Return True if this call mailed the receipt, False if it was mailed before."""
+    """Email the receipt. Return False if it was already sent."""
     if Receipt.objects.filter(order=order).exists():
         return False
-    letter(order).send()
+    build_email(order).send()
     return Receipt.objects.get_or_create(order=order, defaults={"sent_to": order.customer.email})[1]
 
 
-def letter(order: Order) -> EmailMessage:
-    """Return the receipt of an order."""
+def build_email(order: Order) -> EmailMessage:
+    """Build the receipt email for an order."""
     return EmailMessage(
         subject=f"Your order {order.order_id}",
         body=(
@@ -38,7 +39,11 @@ def letter(order: Order) -> EmailMessage:
 
 
 def mailed(folder: Path, about: str = "order") -> Counter[int]:
-    """Return how many mails about each order, or each import, stand in the folder of the file backend."""
+    """
+    Count the emails in the file backend's folder by the number in their Message-ID.
+
+    `about` selects the kind of email: "order", "import" or "welcome".
+    """
     message_id = re.compile(rf"^Message-ID: <{about}-(\d+)@shop\.example\.com>".encode(), re.MULTILINE)
     return Counter(
         int(number) for file in sorted(folder.glob("*.log")) for number in message_id.findall(file.read_bytes())

@@ -1,8 +1,8 @@
 """
-What is mailed when an import has ended: how many rows were orders, and what is wrong with the others.
+The emails that are sent after an import: a report with the row counts, and a list of the invalid rows.
 
-Each is written by a callback of the import's batch, which is enqueued once. A mail cannot be taken back: as with a
-receipt, a worker killed between sending and noting it sends it again, under the same Message-ID.
+Each is sent by a batch callback, which is enqueued once. As with receipts, a worker that is killed just after sending
+causes a duplicate with the same Message-ID.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from django_pgbus.models import Archived, DeadLetter
 from shop.jobs import PATH, last_error
 
 TO: Final = "office@shop.example.com"
-MOST_ROWS: Final = 100  # in one mail
+MAX_LISTED_ROWS: Final = 100  # The most rows that one email lists.
 
 
 def report(batch: dict[str, Any]) -> EmailMessage:
-    """Return the report of an import; `batch` is what its callbacks are given."""
+    """Build the report email for an import. `batch` is the argument that batch callbacks receive."""
     title, total, orders, broken = (batch[name] for name in ("description", "total", "succeeded", "failed"))
     return EmailMessage(
         subject=f"{title}: {orders:,} of {total:,} rows are orders" if total else f"{title}: nothing new",
@@ -32,8 +32,8 @@ def report(batch: dict[str, Any]) -> EmailMessage:
 
 
 def broken_rows(batch: dict[str, Any]) -> EmailMessage:
-    """Return the list of the rows that gave up: they are dead letters, to be redriven in the admin or discarded."""
-    letters = DeadLetter.objects.filter(batch_id=batch["id"]).order_by("id")[:MOST_ROWS]
+    """Build the email that lists the failed rows. They are dead letters, which you can redrive in the admin."""
+    letters = DeadLetter.objects.filter(batch_id=batch["id"]).order_by("id")[:MAX_LISTED_ROWS]
     return EmailMessage(
         subject=f"{batch['description']}: {batch['failed']:,} rows are broken",
         body="".join(f"{last_error(letter)}\n" for letter in letters),
@@ -43,13 +43,13 @@ def broken_rows(batch: dict[str, Any]) -> EmailMessage:
 
 
 def send(letter: EmailMessage) -> str:
-    """Mail it and return its subject."""
+    """Send the email and return its subject."""
     letter.send()
     return str(letter.subject)
 
 
-def arrived(batch: Batch) -> str | None:
-    """Return the subject of the report of an import once it is mailed."""
+def sent_subject(batch: Batch) -> str | None:
+    """Return the subject of the import's report, or None if it has not been sent yet."""
     if batch.progress().finished_at is None:
         return None
     done = Archived.objects.filter(task=f"{PATH}mail_report", outcome=Archived.Outcome.SUCCEEDED)

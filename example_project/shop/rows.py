@@ -24,7 +24,7 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 
 class BrokenRowError(ValueError):
-    """A row that is no order; trying again will not help."""
+    """The row is not a valid order, so retrying will not help."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,7 +38,7 @@ class OrderRow:
     amount: Decimal
 
     def as_json(self) -> dict[str, Any]:
-        """Return the row as a task's argument."""
+        """Return the row as a JSON-serializable dict, for use as a task argument."""
         return {
             "order_id": self.order_id,
             "customer_id": self.customer_id,
@@ -49,7 +49,7 @@ class OrderRow:
 
 
 def read(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
-    """Yield (line number, row) for each row, with numbers and dates in the shop's spelling. Raises HeaderError."""
+    """Yield (line number, row) for each row, with numbers and dates normalized. May raise HeaderError."""
     day_first = spellings.is_day_first(row.get("placed_on", "") for _, row in read_table(path, COLUMNS))
     converters: dict[str, Callable[[str], str]] = {
         "order_id": spellings.whole_number,
@@ -63,7 +63,7 @@ def read(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
 
 
 def validate(row: dict[str, Any]) -> OrderRow:
-    """Return the row with its types, or raise BrokenRowError with the first thing that is wrong."""
+    """Convert the row to an `OrderRow`, or raise BrokenRowError for the first invalid field."""
     for name in COLUMNS:
         if not isinstance(row.get(name), str):
             raise BrokenRowError(f"{name} is missing")
@@ -79,15 +79,15 @@ def validate(row: dict[str, Any]) -> OrderRow:
 
 
 def from_json(data: dict[str, Any]) -> OrderRow:
-    """Return the row that `as_json` made this of, whatever else was put beside it; raises BrokenRowError."""
+    """Rebuild an `OrderRow` from the output of `as_json()`, ignoring extra keys. May raise BrokenRowError."""
     return validate({name: str(data[name]) for name in COLUMNS if name in data})
 
 
 def identity(row: dict[str, Any]) -> str:
     """
-    Return what makes two rows the same: the number of their order, or all they hold where they are no order.
+    Return the row's uniqueness key: its order number if it is valid, otherwise a hash of its contents.
 
-    So a broken row never stands in the way of a good one that has its number.
+    This way an invalid row never blocks a valid row that has the same order number.
     """
     try:
         return f"order-{validate(row).order_id}"

@@ -1,8 +1,8 @@
 """
-How many limited jobs were at work at once, seen from the jobs themselves.
+Measure how many concurrency-limited jobs ran at the same time.
 
-A job notes when it began and when it ended, by the database's clock, in the transaction that holds its work where it has
-one. A run that was killed, or told that it is superseded, leaves no note: nobody can say when it ceased to count.
+Each job records its start and end time by the database's clock, inside its transaction if it has one. A run that was
+killed or superseded is not recorded, because the time at which it lost its slot is unknown.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from shop.models import Run
 
 
 def clock() -> datetime:
-    """Return the time of the database, which all workers share."""
+    """Return the database's current time, which is the same for all workers."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT clock_timestamp()")
-        moment: datetime = cursor.fetchone()[0]
-    return moment
+        timestamp: datetime = cursor.fetchone()[0]
+    return timestamp
 
 
 @contextmanager
-def noted(task: str, key: str, *failing: type[Exception]) -> Iterator[None]:
-    """Note when the block began and ended; one that raises only if it is one of `failing`."""
+def record_run(task: str, key: str, *failing: type[Exception]) -> Iterator[None]:
+    """Record the block's start and end time. If the block raises, record it only for the exceptions in `failing`."""
     began = clock()
     try:
         yield
@@ -37,14 +37,14 @@ def noted(task: str, key: str, *failing: type[Exception]) -> Iterator[None]:
     Run.objects.create(task=task, key=key, began=began, ended=clock())
 
 
-def most_at_once(task: str) -> int:
-    """Return how many runs of one key there were at once, at most."""
+def peak_concurrency(task: str) -> int:
+    """Return the highest number of overlapping runs of this task that shared a key."""
     events: list[tuple[datetime, int, str]] = []
     for key, began, ended in Run.objects.filter(task=task).values_list("key", "began", "ended"):
         events += [(began, 1, key), (ended, -1, key)]
     running: Counter[str] = Counter()
     most = 0
-    for _moment, change, key in sorted(events):  # of one moment, ends come first
+    for _timestamp, change, key in sorted(events):  # At equal timestamps, ends sort before starts.
         running[key] += change
         most = max(most, running[key])
     return most

@@ -26,6 +26,6 @@ def mail_daily_sales() -> dict[str, Any]:
     return {"day": day.isoformat(), "mailed": reports.send(letter)}
 
 
-# Usually @recurring stands above @task. Calling it lets a project that installs the shop choose the time, or no mail at all.
+# @recurring is normally used as a decorator above @task. Calling it here lets a setting change or disable the schedule.
 if cron := getattr(settings, "SHOP_DAILY_SALES_CRON", None):
     recurring(cron, name="daily-sales")(mail_daily_sales)

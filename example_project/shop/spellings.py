@@ -1,7 +1,7 @@
 """
-Convert local spellings of numbers and dates to the shop's own: `1234.56` and `2024-06-17`.
+Normalize local number and date formats to `1234.56` and `2024-06-17`.
 
-Each function returns text that it cannot convert with certainty unchanged, so that validation rejects it by name.
+If a value cannot be converted with certainty, it is returned unchanged so that validation rejects it.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ UNAMBIGUOUS_FORMATS = (
 
 
 def whole_number(text: str) -> str:
-    """Drop the zeros that spreadsheets add to `3`, but not those of `3.000`, which may be thousands."""
+    """Convert `3.0` or `3.00` to `3`. Leave `3.000` unchanged, because it may mean three thousand."""
     return found[1] if (found := re.fullmatch(r"(-?\d+)[.,]00?", text, re.ASCII)) else text
 
 
 def amount(text: str) -> str:
-    """Accept a decimal comma, an exponent, and thousands separators if a decimal part shows what they are."""
+    """Normalize an amount with a decimal comma or an exponent, or with thousands separators and a decimal part."""
     if found := re.fullmatch(r"(-?\d+),(\d{1,2})", text, re.ASCII):
         return f"{found[1]}.{found[2]}"
     grouped = r"(-?\d{1,3}(?P<group>[.,' \xa0\u202f])\d{3}(?:(?P=group)\d{3})*)(?!(?P=group))[.,](\d{1,2})"
@@ -38,7 +38,7 @@ def amount(text: str) -> str:
 
 
 def is_day_first(texts: Iterable[str]) -> bool | None:
-    """Return whether a file's dates like 01/02/2024 begin with the day, or None if they show neither or both orders."""
+    """Return whether a file's dates put the day first, or None if the dates are all ambiguous or disagree."""
     orders = set()
     for text in texts:
         if found := DAY_AND_MONTH.fullmatch(text):

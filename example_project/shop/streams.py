@@ -1,11 +1,12 @@
 """
-The shop's ledger: one entry for each order, in one order, for as long as there is a shop. And who reads it.
+The shop's ledger, a stream with one entry per order, and its two consumer groups.
 
-    shop-ledger  ->  totals     keeps what each day came to, from the first entry on
-                 ->  recount    begins later, when somebody wants to know: it reads the same entries from the beginning
+    shop-ledger  ->  totals     keeps daily totals from the start
+                 ->  recount    starts later and computes the same totals by replaying the stream
 
-An entry is appended in the transaction that writes its order, so there is one for each order, whichever worker dies when.
-Both groups are `transactional`: what they add, and how far they are, is one transaction. So each entry counts once in each.
+An entry is appended in the transaction that saves its order, so each order has exactly one, even if a worker is killed.
+Both groups are `transactional`: the totals and the group's position commit together, so each group counts each entry
+once.
 """
 
 from __future__ import annotations
@@ -23,20 +24,20 @@ TOTALS: Final = "totals"
 RECOUNT: Final = "recount"
 
 
-def enter(row: OrderRow) -> int:
-    """Enter an order in the ledger, in the transaction that writes it; return its position there."""
+def append_order(row: OrderRow) -> int:
+    """Append an order to the ledger and return its position. Call this in the transaction that saves the order."""
     return ledger.append({"order_id": row.order_id, "day": row.placed_on.isoformat(), "amount": str(row.amount)})
 
 
 @consume(ledger.name, group=TOTALS, batch_size=200, transactional=True)
 def keep_totals(entries: Sequence[Entry]) -> None:
-    """Add what was ordered to the totals of its day."""
+    """Add the entries' amounts to the daily totals."""
     bookkeeping.add_to_totals(TOTALS, amounts(entries))
 
 
 @consume(ledger.name, group=RECOUNT, batch_size=200, transactional=True)
 def recount(entries: Sequence[Entry]) -> None:
-    """Do the same, apart from it."""
+    """Compute the same daily totals as `keep_totals`, in separate rows."""
     bookkeeping.add_to_totals(RECOUNT, amounts(entries))
 
 
@@ -45,8 +46,8 @@ def amounts(entries: Iterable[Entry]) -> list[tuple[str, Decimal]]:
     return [(entry.payload["day"], Decimal(entry.payload["amount"])) for entry in entries]
 
 
-def behind(groups: Iterable[str]) -> int:
-    """Return how many positions of the ledger these groups are not done with; all, if nobody has begun one."""
+def total_lag(groups: Iterable[str]) -> int:
+    """Return the combined lag of these groups. A group that has not started lags by the whole stream."""
     return sum(_lag(group) for group in groups)
 
 

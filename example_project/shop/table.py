@@ -1,4 +1,4 @@
-"""The closing table: its lines, and every sum that is off as a sentence."""
+"""The summary table that the demo prints, and the checks that failed."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ class Entry:
 
 
 @dataclass(slots=True)
-class Closing:
-    """The lines of the table, why the dead letters died, and what does not add up."""
+class Summary:
+    """The summary: its table rows, the errors of the dead letters (`reasons`) and failed checks (`problems`)."""
 
     entries: list[Entry] = field(default_factory=list)
     reasons: list[str] = field(default_factory=list)
@@ -32,18 +32,18 @@ class Closing:
         self.entries.append(Entry(label, f"{value:,.2f}" if isinstance(value, Decimal) else f"{value:,}", note))
 
     def require(self, what: str, found: Any, wanted: Any) -> None:
-        """Note a problem unless the two are equal."""
+        """Record a problem if `found` differs from `wanted`."""
         if found != wanted:
             self.problems.append(f"{what}: {_short(found)}, but should be {_short(wanted)}")
 
     def require_at_most(self, what: str, found: int, limit: int) -> None:
-        """Note a problem if there are more."""
+        """Record a problem if `found` exceeds `limit`."""
         if found > limit:
             self.problems.append(f"{what}: {found}, but should be at most {limit}")
 
 
-def why(letter: DeadLetter) -> str:
-    """Return what died after how many attempts, and its last error, as one line."""
+def describe_dead_letter(letter: DeadLetter) -> str:
+    """Describe a dead letter in one line: its task, number of attempts and last error."""
     runs = f"{letter.attempts} attempt{'s' if letter.attempts != 1 else ''}"
     return f"{letter.task.rpartition('.')[2]} #{letter.id}, {runs}: {last_error(letter)}"
 

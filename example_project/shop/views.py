@@ -10,7 +10,7 @@ from shop.models import Customer, Order, Payment, Receipt
 
 
 def front(request: HttpRequest) -> HttpResponse:
-    """Return the page that counts what the shop has, with the way to the admin."""
+    """Render the front page, with the shop's totals and a link to the admin."""
     counts = {
         "Orders": Order.objects.count(),
         "Customers": Customer.objects.count(),

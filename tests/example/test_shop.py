@@ -216,8 +216,8 @@ class Importer(TestCase):
     def test_the_command_says_what_it_did(self) -> None:
         out = StringIO()
         call_command("import_orders", SAMPLE, stdout=out)
-        assert "409 rows read, 407 enqueued, 2 there already, 0 refused" in out.getvalue()
-        assert "written out" in out.getvalue()
+        assert "409 rows read, 407 enqueued, 2 duplicates, 0 refused" in out.getvalue()
+        assert "were escaped" in out.getvalue()
         assert f"batch {BatchRow.objects.get().id}: a report is mailed" in out.getvalue()
         with order_file("nonsense\n") as path, pytest.raises(CommandError, match="order_id"):
             call_command("import_orders", path)
@@ -281,10 +281,10 @@ class Reports(TestCase):
         imported = self.load(self.TEXT)
         assert len(enqueued("mail_report")) == len(enqueued("mail_broken_rows")) == 1
         batch = Batch.get(imported.batch)
-        assert reports.arrived(batch) is None
+        assert reports.sent_subject(batch) is None
         run_enqueued(queues=["mail"])
         report, broken = sorted(mail.outbox, key=lambda letter: "broken" in letter.subject)
-        assert report.subject == reports.arrived(batch) == "Import of orders.csv: 1 of 3 rows are orders"
+        assert report.subject == reports.sent_subject(batch) == "Import of orders.csv: 1 of 3 rows are orders"
         assert report.message()["Message-ID"] == f"<import-{imported.batch}@shop.example.com>"
         assert broken.subject == "Import of orders.csv: 2 rows are broken"
         assert "line 3: placed_on '1997-02-30' is not a date" in broken.body
@@ -300,8 +300,8 @@ class Reports(TestCase):
             imported = importing.import_file(path)
         run_enqueued(queues=["mail", "orders"])
         assert not enqueued("mail_report")
-        assert reports.arrived(Batch.get(imported.batch)) is None
-        assert jobs.steps_to_come() == 3 * jobs.steps("shop.tasks.import_order") + 1
+        assert reports.sent_subject(Batch.get(imported.batch)) is None
+        assert jobs.remaining_steps() == 3 * jobs.steps("shop.tasks.import_order") + 1
 
     def test_a_file_of_orders_that_are_being_imported_is_nothing_new(self) -> None:
         with order_file(self.TEXT) as path:
@@ -366,7 +366,7 @@ class Steps(TestCase):
     def test_a_gateway_that_fails_is_noted_too_and_anything_else_is_not(self) -> None:
         orders.write(row())
         for error, notes in ((payments.GatewayError, 1), (TaskSuperseded, 1)):
-            with mock.patch("shop.payments.ask_gateway", side_effect=error), pytest.raises(error):
+            with mock.patch("shop.payments.request_charge", side_effect=error), pytest.raises(error):
                 tasks.call_gateway.call(17)
             assert Run.objects.count() == notes
 
@@ -395,14 +395,14 @@ class Steps(TestCase):
 
     def test_mails_are_counted_by_their_order(self) -> None:
         orders.write(row())
-        text = receipts.letter(Order.objects.get()).message().as_bytes()
+        text = receipts.build_email(Order.objects.get()).message().as_bytes()
         with tempfile.TemporaryDirectory() as folder:
             (Path(folder) / "1.log").write_bytes(text + b"\n" + b"-" * 79 + b"\n" + text)
             assert receipts.mailed(Path(folder)) == {17: 2}
 
     def test_only_broken_rows_give_up_at_once(self) -> None:
-        assert tasks.unless_broken(rows.BrokenRowError("x"), None) is None
-        assert tasks.unless_broken(OSError(), None) == 0.5
+        assert tasks.backoff_unless_invalid(rows.BrokenRowError("x"), None) is None
+        assert tasks.backoff_unless_invalid(OSError(), None) == 0.5
 
 
 class Telling(TestCase):
@@ -527,7 +527,7 @@ class Handlers(TestCase):
 
     def test_the_host_is_asked_again_soon(self) -> None:
         (event,) = self.published_once()
-        waits = [handlers.shortly(welcomes.RefusedError(), replace(event, attempt=nth)) for nth in (1, 2, 3, 6)]
+        waits = [handlers.welcome_backoff(welcomes.RefusedError(), replace(event, attempt=nth)) for nth in (1, 2, 3, 6)]
         assert waits == pytest.approx([0.4, 0.8, 1.0, 1.0])
 
     def test_the_audit_has_every_event_once(self) -> None:
@@ -570,17 +570,17 @@ class Ledger(TestCase):
 
     def test_totals_are_kept_by_day_and_a_recount_arrives_at_the_same(self) -> None:
         for changes in ({}, {"amount": "5.10"}, {"placed_on": "1997-01-19"}):
-            streams.enter(row(**changes))
+            streams.append_order(row(**changes))
         assert consume_stream(streams.ledger, streams.TOTALS) == 3
-        streams.enter(row(placed_on="1997-01-19", amount="0.00"))
+        streams.append_order(row(placed_on="1997-01-19", amount="0.00"))
         assert consume_stream(streams.ledger, streams.TOTALS) == 1
         wanted = [(date(1997, 1, 18), 2, Decimal("34.83")), (date(1997, 1, 19), 2, Decimal("29.73"))]
         assert self.days(streams.TOTALS) == wanted
         assert self.days(streams.RECOUNT) == []
-        assert streams.behind([streams.TOTALS, streams.RECOUNT]) >= 4
+        assert streams.total_lag([streams.TOTALS, streams.RECOUNT]) >= 4
         assert consume_stream(streams.ledger, streams.RECOUNT) == 4
         assert self.days(streams.RECOUNT) == wanted
-        assert streams.behind([streams.TOTALS, streams.RECOUNT]) == 0
+        assert streams.total_lag([streams.TOTALS, streams.RECOUNT]) == 0
 
     def test_both_commit_what_they_add_with_how_far_they_are(self) -> None:
         for group in (streams.TOTALS, streams.RECOUNT):
@@ -596,14 +596,14 @@ class AtOnce(TestCase):
         )
 
     def test_runs_of_one_key_that_overlap_are_counted(self) -> None:
-        assert runs.most_at_once("x") == 0
+        assert runs.peak_concurrency("x") == 0
         self.note("a", 0, 10)
         self.note("a", 10, 12)  # begins when the other ends
         self.note("b", 1, 11)
-        assert runs.most_at_once("x") == 1
+        assert runs.peak_concurrency("x") == 1
         self.note("a", 9, 11)
-        assert runs.most_at_once("x") == 2
-        assert runs.most_at_once("y") == 0
+        assert runs.peak_concurrency("x") == 2
+        assert runs.peak_concurrency("y") == 0
 
 
 class FlakyGateway(TestCase):
@@ -623,17 +623,17 @@ class FlakyGateway(TestCase):
     def test_a_failure_is_an_error_that_can_be_tried_again(self) -> None:
         with Gateway(failures=1, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
             with pytest.raises(payments.GatewayError, match=r"50[34]"):
-                payments.ask_gateway(self.order)
+                payments.request_charge(self.order)
             gateway.failures = 0
-            assert payments.ask_gateway(self.order) == "charge-17"
+            assert payments.request_charge(self.order) == "charge-17"
         assert (gateway.failed, gateway.confirmed) == (1, 1)
 
     def test_another_amount_for_the_same_order_is_refused(self) -> None:
         with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
-            payments.ask_gateway(self.order)
+            payments.request_charge(self.order)
             self.order.amount += 1
             with pytest.raises(payments.GatewayError, match="another amount"):
-                payments.ask_gateway(self.order)
+                payments.request_charge(self.order)
 
     def test_no_gateway_is_an_error_that_can_be_tried_again(self) -> None:
         gateway = Gateway()
@@ -642,7 +642,7 @@ class FlakyGateway(TestCase):
             override_settings(SHOP_GATEWAY_URL=gateway.url),
             pytest.raises(payments.GatewayError, match="not answer"),
         ):
-            payments.ask_gateway(self.order)
+            payments.request_charge(self.order)
 
 
 class WritingTogether(TransactionTestCase):
@@ -688,7 +688,7 @@ class ClosingTable(TestCase):
         payments.record(order, "charge-17")
         events.order_paid(order, "charge-17")
         deliver_published()
-        streams.enter(row())
+        streams.append_order(row())
         consume_stream(streams.ledger)
         self.gateway.charge(17, 2973)
         Receipt.objects.create(order=order, sent_to="x@example.com")
@@ -715,7 +715,7 @@ class ClosingTable(TestCase):
             result=result,
         )
 
-    def close(self) -> closing.Closing:
+    def close(self) -> closing.Summary:
         with order_file(self.TEXT) as path:
             return closing.close(path, self.imported, self.gateway, killed=1, repeated=self.repeated)
 
@@ -730,11 +730,11 @@ class ClosingTable(TestCase):
         assert table.problems == []
         assert {entry.label: entry.value for entry in table.entries}["amount"] == "29.73"
         values = self.values()
-        assert (values["events published"], values["copies for handlers"], values["done"]) == ("2", "5", "5")
+        assert (values["events published"], values["event deliveries"], values["done"]) == ("2", "5", "5")
         assert (values["skipped as duplicates"], values["lost"]) == ("0", "0")
-        assert (values["taken from stock"], values["amount of these days"]) == ("2", "29.73")
-        assert (values["entries of the audit"], values["customers welcomed"]) == ("2", "1")
-        assert (values["entries of the ledger"], values["amount of them"]) == ("1", "29.73")
+        assert (values["taken from stock"], values["total sales"]) == ("2", "29.73")
+        assert (values["audit log entries"], values["customers welcomed"]) == ("2", "1")
+        assert (values["ledger entries"], values["total amount"]) == ("1", "29.73")
         for group in (streams.TOTALS, streams.RECOUNT):
             assert (values[f"handled by {group}"], values[f"amount of {group}"]) == ("1", "29.73")
         (reason,) = table.reasons
@@ -755,11 +755,11 @@ class ClosingTable(TestCase):
 
     def test_totals_raised_twice_are_seen(self) -> None:
         Customer.objects.update(orders_placed=2)
-        assert "totals kept with the customers" in self.problems()
+        assert "customer totals" in self.problems()
 
     def test_a_charge_that_another_overwrote_is_seen(self) -> None:
         Customer.objects.update(charged=0)
-        assert "totals kept with the customers" in self.problems()
+        assert "customer totals" in self.problems()
 
     def test_a_duplicate_that_was_refused_at_once_is_none_that_ran(self) -> None:
         Archived.objects.filter(result__contains="false").delete()
@@ -768,7 +768,7 @@ class ClosingTable(TestCase):
         self.imported = importing.Imported(batch=batch, read=3, enqueued=2, duplicates=[4])
         assert self.close().problems == []
         self.imported = importing.Imported(batch=batch, read=3, enqueued=2, duplicates=[3])
-        assert "rows whose order was there: 0, but should be 1" in self.problems()
+        assert "rows with an existing order: 0, but should be 1" in self.problems()
 
     def test_a_second_import_that_enqueues_is_seen(self) -> None:
         with order_file(self.TEXT) as path:
@@ -794,7 +794,7 @@ class ClosingTable(TestCase):
 
     def test_members_that_do_not_end_and_a_report_that_is_not_mailed_are_seen(self) -> None:
         BatchRow.objects.update(succeeded=1, finished_at=None)
-        assert "members that ended: 2, but should be 3" in self.problems()
+        assert "batch jobs that ended: 2, but should be 3" in self.problems()
         assert "whether the batch is finished" in self.problems()
         with tempfile.TemporaryDirectory() as empty, override_settings(SHOP_MAIL_FOLDER=empty):
             assert "whether its report was mailed" in self.problems()
@@ -804,8 +804,8 @@ class ClosingTable(TestCase):
         deliver_published()
         assert self.close().problems == []
         values = self.values()
-        assert (values["events published"], values["published once more"]) == ("2", "1")
-        assert (values["copies for handlers"], values["done"], values["skipped as duplicates"]) == ("9", "8", "1")
+        assert (values["events published"], values["republished"]) == ("2", "1")
+        assert (values["event deliveries"], values["done"], values["skipped as duplicates"]) == ("9", "8", "1")
 
     def test_a_duplicate_that_was_not_skipped_is_seen(self) -> None:
         self.repeated = len(repeats.publish_again())
@@ -823,7 +823,7 @@ class ClosingTable(TestCase):
     def test_a_copy_that_vanished_is_lost(self) -> None:
         Archived.objects.filter(task="shop.handlers.take_from_stock").delete()
         assert self.values()["lost"] == "1"
-        assert "copies of each handler" in self.problems()
+        assert "deliveries per handler" in self.problems()
 
     def test_an_order_that_nobody_was_told_of_is_seen(self) -> None:
         Archived.objects.filter(topic=events.CREATED).delete()
@@ -859,7 +859,7 @@ class ClosingTable(TestCase):
         with tempfile.TemporaryDirectory() as empty, override_settings(SHOP_MAIL_FOLDER=empty):
             assert "welcomes without a mail" in self.problems()
 
-    @mock.patch.object(welcomes, "UNKNOWN_EVERY", 3)
+    @mock.patch.object(welcomes, "REJECT_EVERY", 3)
     def test_a_handler_that_failed_alone_is_told_with_its_reason(self) -> None:
         Welcome.objects.all().delete()
         copy = Archived.objects.get(task="shop.handlers.welcome")
@@ -880,14 +880,14 @@ class ClosingTable(TestCase):
             r"welcome #\d+, 4 attempts: shop.welcomes.RefusedError: 550 no such mailbox", table.reasons[1]
         )
         values = self.values()
-        assert (values["events of which one handler failed"], values["handlers that had done theirs"]) == ("1", "3")
-        with mock.patch.object(closing_events, "MOST_REASONS", 0):
-            assert self.close().reasons[1:] == ["and 1 more of handlers"]
+        assert (values["events with a failed handler"], values["other handlers that succeeded"]) == ("1", "3")
+        with mock.patch.object(closing_events, "MAX_LISTED_FAILURES", 0):
+            assert self.close().reasons[1:] == ["and 1 more failed event deliveries"]
         Archived.objects.filter(task="shop.handlers.audit", event_id=copy.event_id).delete()
-        assert "others that had done theirs: 2, but should be 3" in self.problems()
+        assert "other handlers that succeeded: 2, but should be 3" in self.problems()
 
     def test_a_handler_that_fails_without_need_is_seen(self) -> None:
-        with mock.patch.object(bookkeeping, "keep", side_effect=OSError("the disk is full")):
+        with mock.patch.object(bookkeeping, "add_to_audit_log", side_effect=OSError("the disk is full")):
             events.order_paid(Order.objects.get(), "charge-17")
             deliver_published(include_delayed=True, raise_failures=False)
         assert "handlers that failed: {('audit', None)}, but should be set()" in self.problems()
@@ -896,17 +896,17 @@ class ClosingTable(TestCase):
         events.order_paid(Order.objects.get(), "charge-17")
         assert "jobs still waiting: 1" in self.problems()
         assert jobs.open_jobs() == {"shop.handlers.audit": 1}
-        assert jobs.steps_to_come() == 1
+        assert jobs.remaining_steps() == 1
 
     def test_an_order_that_the_ledger_has_twice_is_seen(self) -> None:
-        streams.enter(row())
+        streams.append_order(row())
         consume_stream(streams.ledger)
         problems = self.problems()
         assert "orders in the ledger: Counter({17: 2})" in problems
-        assert "the days of totals" in problems
+        assert "daily totals of totals" in problems
 
     def test_an_entry_that_a_group_has_not_handled_is_seen(self) -> None:
-        streams.enter(row())
+        streams.append_order(row())
         consume_stream(streams.ledger, streams.TOTALS)
         problems = self.problems()
         assert "positions that recount is behind: 1, but should be 0" in problems
@@ -915,15 +915,15 @@ class ClosingTable(TestCase):
     def test_an_entry_that_a_group_has_handled_twice_is_seen(self) -> None:
         bookkeeping.add_to_totals(streams.RECOUNT, [("1997-01-18", Decimal("29.73"))])
         problems = self.problems()
-        assert "the days of recount" in problems
-        assert "the days of totals" not in problems
+        assert "daily totals of recount" in problems
+        assert "daily totals of totals" not in problems
 
     def test_a_job_that_still_waits_is_seen(self) -> None:
         tasks.send_receipt.enqueue(17)
         assert "jobs still waiting: 1" in self.problems()
         tasks.call_gateway.enqueue(17)  # parked
         assert jobs.open_jobs() == {"shop.tasks.send_receipt": 1, "shop.tasks.call_gateway": 1}
-        assert jobs.steps_to_come() == 4
+        assert jobs.remaining_steps() == 4
 
     def test_each_step_knows_what_comes_after_it(self) -> None:
         steps = [jobs.steps(f"{jobs.PATH}{name}") for name in ("import_order", "write_order", "charge_customer")]
@@ -965,7 +965,7 @@ class ProgressBar(SimpleTestCase):
         progress = Progress(OutputWrapper(out))
         progress.is_terminal = True
         progress.show(0.5)
-        progress.say("killed")
+        progress.print_line("killed")
         progress.show(1)
         progress.end()
         assert out.getvalue().count("\n") == 2
@@ -981,7 +981,7 @@ class Demonstration(TestCase):
         repeats.publish_again()
         tasks.import_order.enqueue(GOOD)
         tasks.call_gateway.enqueue(17)
-        streams.enter(row())
+        streams.append_order(row())
         consume_stream(streams.ledger)
         with order_file(HEADER + "1,3,1997-01-18,2,29.73\n") as path:
             importing.import_file(path)
@@ -993,8 +993,8 @@ class Demonstration(TestCase):
         for model in (Order, Customer, StockMovement, SalesDay, DayTotal):
             assert not model.objects.exists()
         assert (streams.ledger.read(), streams.ledger.head()) == ([], 0)
-        assert streams.enter(row()) == 1
-        assert streams.behind([streams.TOTALS, streams.RECOUNT]) == 2
+        assert streams.append_order(row()) == 1
+        assert streams.total_lag([streams.TOTALS, streams.RECOUNT]) == 2
 
 
 @override_settings(ROOT_URLCONF="config.urls")

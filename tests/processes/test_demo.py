@@ -67,7 +67,7 @@ def watched(home: Path) -> str:
                             browser.request("GET", "/admin/login/")
                             assert browser.getresponse().status == 200
                         os.write(ours, b"signed in\n")
-                    elif "Ctrl-C ends" in line:
+                    elif "Ctrl-C stops" in line:
                         running.send_signal(signal.SIGINT)
                     elif "Stopping." in line:
                         break
@@ -92,23 +92,23 @@ def assert_adds_up(printed: str) -> None:
     assert closing["rows lost"] == "0"
     assert closing["refused as duplicates"] == "2"
     assert closing["of these refused"] == "409"
-    assert closing["most charges of a customer at once"] == "1"
-    assert 1 <= int(closing["most gateway calls at once"]) <= 4
+    assert closing["peak parallel charges per customer"] == "1"
+    assert 1 <= int(closing["peak parallel gateway calls"]) <= 4
     assert closing["worker processes killed"] == "1"
     assert int(closing["reports mailed"]) >= 1
     assert closing["events published"] == "798"
-    assert closing["published once more"] == closing["skipped as duplicates"] == "20"
-    assert (closing["copies for handlers"], closing["lost"]) == ("2,078", "0")
-    assert closing["taken from stock"] == closing["quantity of these days"] == closing["quantity"]
-    assert closing["amount of these days"] == closing["amount"]
-    assert closing["entries of the audit"] == "798"
-    assert closing["entries of the ledger"] == closing["handled by totals"] == closing["handled by recount"] == "400"
+    assert closing["republished"] == closing["skipped as duplicates"] == "20"
+    assert (closing["event deliveries"], closing["lost"]) == ("2,078", "0")
+    assert closing["taken from stock"] == closing["total quantity"] == closing["quantity"]
+    assert closing["total sales"] == closing["amount"]
+    assert closing["audit log entries"] == "798"
+    assert closing["ledger entries"] == closing["handled by totals"] == closing["handled by recount"] == "400"
     assert closing["amount of totals"] == closing["amount of recount"] == closing["amount"]
-    assert "A second group begins to read the ledger" in printed
+    assert "Started the ledger's second consumer group" in printed
     assert closing["customers welcomed"] == "109"
-    assert closing["events of which one handler failed"] == "2"
+    assert closing["events with a failed handler"] == "2"
     assert "RefusedError: 550 customer-50@example.com: no such mailbox" in printed
-    assert "its report is mailed" in printed
+    assert "report mailed" in printed
     assert "Everything adds up." in printed
     assert "/admin/" in printed
 
@@ -129,7 +129,7 @@ def test_the_demo_adds_up_again_in_the_same_folder_while_serving_the_admin(tmp_p
 def test_a_port_that_is_taken_is_said_before_the_shop_is_emptied(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         printed = demo(tmp_path, "--serve", "--address", f"127.0.0.1:{taken.getsockname()[1]}", seconds=60, code=1)
-    assert "name another port with --address" in printed
+    assert "choose another port with --address" in printed
     assert "Database:" not in printed
 
 
@@ -139,9 +139,9 @@ def test_it_gets_on_however_often_a_worker_is_killed(tmp_path: Path) -> None:
     closing = table(demo(tmp_path, "--kill-every", "0.01", seconds=900))
     assert closing["orders written"] == closing["handled by totals"] == closing["handled by recount"] == "400"
     assert closing["rows lost"] == closing["lost"] == "0"
-    assert closing["taken from stock"] == closing["quantity of these days"] == closing["quantity"]
+    assert closing["taken from stock"] == closing["total quantity"] == closing["quantity"]
     assert closing["amount of totals"] == closing["amount of recount"] == closing["amount"]
-    assert closing["most charges of a customer at once"] == "1"
+    assert closing["peak parallel charges per customer"] == "1"
     assert int(closing["worker processes killed"]) > 3
 
 
@@ -155,11 +155,11 @@ def test_the_real_file_with_a_kill_every_second(tmp_path: Path) -> None:
     assert closing["amount"] == "244,091.94"
     assert closing["quantity"] == "16,479"
     assert closing["rows lost"] == closing["lost"] == "0"
-    assert closing["taken from stock"] == closing["quantity of these days"] == "16,479"
-    assert closing["amount of these days"] == "244,091.94"
+    assert closing["taken from stock"] == closing["total quantity"] == "16,479"
+    assert closing["total sales"] == "244,091.94"
     assert closing["amount of totals"] == closing["amount of recount"] == "244,091.94"
     assert closing["skipped as duplicates"] == "20"
-    assert closing["events of which one handler failed"] == "47"
-    assert closing["most charges of a customer at once"] == "1"
-    assert 1 <= int(closing["most gateway calls at once"]) <= 4
+    assert closing["events with a failed handler"] == "47"
+    assert closing["peak parallel charges per customer"] == "1"
+    assert 1 <= int(closing["peak parallel gateway calls"]) <= 4
     assert int(closing["worker processes killed"]) > 3

@@ -1,5 +1,5 @@
 """
-The demonstration: everything at once, in front of you, and then the sums.
+Code for `manage.py demo`, which runs the whole shop and then checks the results.
 
-Not part of how a shop would run: that is `runworker` and a web server.
+A real project needs none of this. It only runs `runworker` and a web server.
 """

@@ -1,4 +1,4 @@
-"""An empty shop: each demonstration begins with one, so it can be repeated."""
+"""Reset the shop before each demo, so that the demo can be repeated."""
 
 from __future__ import annotations
 
@@ -53,9 +53,9 @@ TOPICS = "orders."
 
 def empty_shop() -> None:
     """
-    Delete the shop's rows, its jobs and copies of events in any state with what they hold, its ledger, imports and mails.
+    Delete all of the shop's data: its rows, jobs, event deliveries, slots, keys, batches, ledger and emails.
 
-    Nobody may be working.
+    No worker may be running.
     """
     with transaction.atomic():
         for shop_model in SHOP_MODELS:
@@ -73,20 +73,20 @@ def empty_shop() -> None:
         BatchCount.objects.filter(batch_id__in=batches.values("id")).delete()
         batches.delete()
         Semaphore.objects.exclude(key__in=Slot.objects.values("key")).delete()
-        StreamLog.objects.filter(name=ledger.name).delete()  # with its groups
-        logs.drop_left_behind()  # its entries
+        StreamLog.objects.filter(name=ledger.name).delete()  # Also deletes the stream's consumer groups.
+        logs.drop_left_behind()  # Drops the deleted stream's entries.
         ledger.ensure()
     shutil.rmtree(Path(settings.SHOP_MAIL_FOLDER), ignore_errors=True)
 
 
-def living_workers() -> list[Worker]:
-    """Return the workers of this database that have given a sign of life within a lease."""
+def active_workers() -> list[Worker]:
+    """Return the workers that have sent a heartbeat within the last `VISIBILITY_TIMEOUT` seconds."""
     lease = timedelta(seconds=get_settings().VISIBILITY_TIMEOUT)
     return list(Worker.objects.filter(beat_at__gte=Now() - lease))
 
 
 def ensure_admin() -> bool:
-    """Return whether `admin` can log in with the password `admin`, making that user if there is none."""
+    """Create the user `admin` if it is missing. Return whether its password is `admin`."""
     user, is_new = get_user_model().objects.get_or_create(
         username=ADMIN, defaults={"is_staff": True, "is_superuser": True}
     )

@@ -1,4 +1,4 @@
-"""A progress bar for terminals, and a line now and then for everything else."""
+"""Show progress as a bar on a terminal, or as occasional lines when the output is redirected."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ import time
 from django.core.management.base import OutputWrapper
 
 WIDTH = 40
-EVERY = 10  # percent between two lines where there is no terminal
+STEP_PERCENT = 10  # Without a terminal, print one line each time progress grows by this much.
 
 
 class Progress:
-    """Shows a share from 0 to 1; `say` prints a line without spoiling the bar."""
+    """A progress bar that can print messages without breaking up the bar."""
 
     def __init__(self, out: OutputWrapper) -> None:
         self.out = out
         self.is_terminal = out.isatty()
         self.began = time.monotonic()
-        self._shown = -EVERY
+        self._shown = -STEP_PERCENT
         self._bar = ""
 
     def show(self, share: float, text: str = "") -> None:
-        """Draw the bar."""
+        """Draw the bar for `share`, a fraction between 0 and 1."""
         percent = int(share * 100)
         filled = int(share * WIDTH)
         marks = "#" * filled + "." * (WIDTH - filled)
@@ -29,16 +29,16 @@ class Progress:
         if self.is_terminal:
             self._write(f"\r{bar:<{len(self._bar)}}")
             self._bar = bar
-        elif percent >= self._shown + EVERY or (percent == 100 and self._shown < 100):
+        elif percent >= self._shown + STEP_PERCENT or (percent == 100 and self._shown < 100):
             self._shown = percent
             self._write(f"{bar.rstrip()}\n")
 
-    def say(self, line: str) -> None:
+    def print_line(self, line: str) -> None:
         """Print a line above the bar."""
         self._write(f"\r{line:<{len(self._bar)}}\n{self._bar}" if self._bar else f"{line}\n")
 
     def end(self) -> None:
-        """Leave the bar as it is."""
+        """Finish the bar's line, so that later output appears below it."""
         if self._bar:
             self._write("\n")
             self._bar = ""

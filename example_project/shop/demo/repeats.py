@@ -1,4 +1,4 @@
-"""Some events published once more under the ids they had, as one does who cannot tell whether it was done."""
+"""Publish some events again with their original ids, as a producer does when it retries after a timeout."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from django_pgbus import publish_many
 from shop.events import CREATED
 from shop.models import AuditEntry
 
-AS_MANY: Final = 20
+REPUBLISH_COUNT: Final = 20
 
 
-def are_there_enough() -> bool:
-    """Return whether the audit has the events that are to be published once more."""
-    return AuditEntry.objects.filter(topic=CREATED).count() >= AS_MANY
+def has_enough_events() -> bool:
+    """Return whether the audit log has enough `orders.created` events to republish."""
+    return AuditEntry.objects.filter(topic=CREATED).count() >= REPUBLISH_COUNT
 
 
 def publish_again() -> list[int]:
-    """Publish the first new orders that the audit has once more; return for each how many handlers hear of it again."""
-    kept = list(AuditEntry.objects.filter(topic=CREATED).order_by("noted_at", "event_id")[:AS_MANY])
+    """Republish the first `orders.created` events in the audit log. Return the number of handlers for each."""
+    kept = list(AuditEntry.objects.filter(topic=CREATED).order_by("noted_at", "event_id")[:REPUBLISH_COUNT])
     return publish_many([(each.topic, each.payload) for each in kept], event_ids=[each.event_id for each in kept])

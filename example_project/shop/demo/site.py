@@ -1,4 +1,4 @@
-"""The shop's site, served while the demonstration runs: its admin is where the work is watched."""
+"""Serve the shop's site during the demo, so that you can watch the jobs in the admin."""
 
 from __future__ import annotations
 
@@ -12,43 +12,47 @@ from pathlib import Path
 
 from shop.demo.workers import MANAGE
 
-LOOK = 0.1  # seconds
-ANSWERS_WITHIN = 60
+POLL_SECONDS = 0.1
+START_TIMEOUT_SECONDS = 60
 
 
 class SiteError(Exception):
-    """The site cannot be served; the message says why."""
+    """The web server could not be started."""
 
 
 def check_free(address: str) -> None:
-    """Raise SiteError if this is no address, or somebody else answers there."""
-    if _answers(address):
-        raise SiteError(f"Something else answers at {address}: stop it, or name another port with --address.")
+    """Raise SiteError if the address is invalid or already in use."""
+    if _accepts_connections(address):
+        raise SiteError(f"{address} is already in use. Stop that server, or choose another port with --address.")
 
 
 @contextmanager
 def served(address: str, *, log: Path, environment: dict[str, str]) -> Iterator[subprocess.Popen[bytes]]:
-    """Return `runserver` once it answers; its line for each request goes into `log`. Raises SiteError."""
+    """
+    Start `runserver` with its output in `log`, and yield the process once it accepts connections.
+
+    Raise SiteError if the server does not start.
+    """
     command = [sys.executable, str(MANAGE), "runserver", "--noreload", address]
-    deadline = time.monotonic() + ANSWERS_WITHIN
+    deadline = time.monotonic() + START_TIMEOUT_SECONDS
     with (
-        log.open("wb") as said,
-        subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=said, stderr=said) as site,
+        log.open("wb") as output,
+        subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as site,
     ):
         try:
-            while not _answers(address):
+            while not _accepts_connections(address):
                 if site.poll() is not None or time.monotonic() > deadline:
-                    raise SiteError(f"The site does not answer at {address}:\n{log.read_text(errors='replace')}")
-                time.sleep(LOOK)
+                    raise SiteError(f"The site did not start at {address}:\n{log.read_text(errors='replace')}")
+                time.sleep(POLL_SECONDS)
             yield site
         finally:
             site.terminate()
 
 
-def _answers(address: str) -> bool:
+def _accepts_connections(address: str) -> bool:
     host, _, port = address.rpartition(":")
     if not (host and port.isdecimal() and 0 < int(port) < 2**16):
-        raise SiteError(f"--address is {address!r}: write a host and a port, such as 127.0.0.1:8001.")
+        raise SiteError(f"Invalid --address {address!r}: expected a host and port, such as 127.0.0.1:8001.")
     try:
         socket.create_connection((host.strip("[]"), int(port)), timeout=1).close()
     except OSError:

@@ -1,4 +1,4 @@
-"""The `runworker` processes of the demonstration: started, killed on purpose, kept going, stopped."""
+"""Start, kill, restart and stop the demo's `runworker` processes."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from shop.streams import TOTALS, ledger
 
 MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
 KILL = getattr(signal, "SIGKILL", signal.SIGTERM)
-STOP_WITHIN = 45  # seconds; more than `SHUTDOWN_GRACE`
-CRASHES = 5
+STOP_TIMEOUT_SECONDS = 45  # Must be longer than `SHUTDOWN_GRACE`.
+MAX_CRASHES = 5
 
 
 class WorkersError(Exception):
-    """The workers do not run; the message is the end of their log."""
+    """The workers keep crashing. The message includes the end of a worker's log."""
 
 
 class Workers:
-    """`count` supervisors, each with a process that works; what they say goes into a file each below `logs`."""
+    """Runs `count` instances of `runworker`, each with one worker process and a log file in `logs`."""
 
     def __init__(self, count: int, *, logs: Path, environment: dict[str, str]) -> None:
         self.count = count
@@ -32,7 +32,7 @@ class Workers:
         self.environment = {**os.environ, **environment}
         self.killed = 0
         self._crashes = 0
-        self._asked_for: set[int] = set()
+        self._killed_pids: set[int] = set()
         self._supervisors: dict[int, subprocess.Popen[bytes]] = {}
         self._options: dict[int, tuple[str, ...]] = {}
 
@@ -45,41 +45,45 @@ class Workers:
         self.stop()
 
     def begin(self, *options: str) -> None:
-        """Start one more, with these options of `runworker`."""
+        """Start another `runworker` with these command-line options."""
         number = len(self._supervisors) + 1
         self._log(number).unlink(missing_ok=True)
         self._options[number] = options
         self._start(number)
 
     def kill_one(self) -> str | None:
-        """Kill -9 the process that has worked longest; return what was killed, or None if none works yet."""
+        """Send SIGKILL to the oldest worker process. Return a message about it, or None if none is running."""
         pid = next(self._working(), None)
         if pid is None:
             return None
-        self._asked_for.add(pid)
+        self._killed_pids.add(pid)
         try:
             os.kill(pid, KILL)
-        except ProcessLookupError:  # Somebody else was faster.
+        except ProcessLookupError:  # The process has already exited.
             return None
         self.killed += 1
         return f"kill -9 {pid} (a worker process; kill number {self.killed})"
 
-    def keep_going(self) -> list[str]:
-        """Start again what has ended, and say so. Raises WorkersError when they end by themselves again and again."""
-        said = []
+    def restart_exited(self) -> list[str]:
+        """
+        Restart any `runworker` that has exited, and return a message for each restart.
+
+        Raise WorkersError after more than `MAX_CRASHES` unexpected exits.
+        """
+        messages = []
         for number, process in list(self._supervisors.items()):
             if process.poll() is None:
                 continue
-            if process.returncode != -KILL:  # Whoever watches may kill as many as they like.
+            if process.returncode != -KILL:  # A manual kill -9 does not count as a crash.
                 self._crashes += 1
-            if self._crashes > CRASHES:
-                raise WorkersError(f"runworker ends with {process.returncode}; {self._tail(number)}")
+            if self._crashes > MAX_CRASHES:
+                raise WorkersError(f"runworker exited with code {process.returncode}; {self._tail(number)}")
             self._start(number)
-            said.append(f"runworker {number} ended with {process.returncode} and was started again")
-        return said
+            messages.append(f"runworker {number} exited with code {process.returncode} and was restarted")
+        return messages
 
     def stop(self) -> list[int]:
-        """Ask all to finish what they run; return their exit codes."""
+        """Shut all workers down gracefully and return their exit codes."""
         for process in self._supervisors.values():
             if process.poll() is None:
                 process.terminate()
@@ -96,20 +100,20 @@ class Workers:
                 stdout=log,
                 stderr=log,
                 env=self.environment,
-                start_new_session=True,  # Ctrl-C is for us: we tell the workers
+                start_new_session=True,  # Only the demo receives Ctrl-C. It then stops the workers.
             )
 
     @staticmethod
     def _end(process: subprocess.Popen[bytes]) -> int:
         try:
-            return process.wait(STOP_WITHIN)
+            return process.wait(STOP_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             process.kill()
             return process.wait()
 
     def _working(self) -> Iterator[int]:
         ours = {process.pid for process in self._supervisors.values()}
-        known = Worker.objects.exclude(pid__in=self._asked_for).order_by("started_at").values_list("pid", flat=True)
+        known = Worker.objects.exclude(pid__in=self._killed_pids).order_by("started_at").values_list("pid", flat=True)
         return (pid for pid in known if pid in ours or parent_of(pid) in ours)
 
     def _log(self, number: int) -> Path:
@@ -120,7 +124,7 @@ class Workers:
 
 
 def parent_of(pid: int) -> int | None:
-    """Return the process that started `pid`, or None if there is no such process."""
+    """Return the id of the parent process, or None if process `pid` does not exist."""
     if Path("/proc/self/stat").exists():
         try:
             return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])

@@ -1,4 +1,4 @@
-"""Show the whole: import, two workers, a kill, and the sums."""
+"""The `demo` command: import orders, run workers, kill one of them, and check the results."""
 
 from __future__ import annotations
 
@@ -23,27 +23,31 @@ class Command(BaseCommand):
 
     help = (
         "Empties the shop, imports a file of orders, runs workers and kills one of them with -9, "
-        "then prints a closing table. Exits with 1 if anything does not add up."
+        "then prints a summary. Exits with status 1 if anything does not add up."
     )
     requires_system_checks = []
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the arguments."""
-        parser.add_argument("--file", type=Path, default=SAMPLE, help=f"The orders ({SAMPLE.name}).")
-        parser.add_argument("--workers", type=positive, default=2, help="How many `runworker` to start (2).")
-        parser.add_argument("--chunk", type=positive, default=500, help="Rows enqueued at once (500).")
+        parser.add_argument("--file", type=Path, default=SAMPLE, help=f"Order file (default: {SAMPLE.name}).")
+        parser.add_argument("--workers", type=positive, default=2, help="Number of workers to start (default: 2).")
+        parser.add_argument("--chunk", type=positive, default=500, help="Rows to enqueue per call (default: 500).")
         parser.add_argument(
             "--kill-every",
             type=seconds,
             metavar="SECONDS",
-            help="Kill a worker process again and again until the end, instead of one in the middle.",
+            help="Kill a worker process at this interval. By default, only one process is killed.",
         )
-        parser.add_argument("--serve", action="store_true", help="Serve the admin meanwhile, and go on until Ctrl-C.")
-        parser.add_argument("--address", default="127.0.0.1:8000", help="Of the site (127.0.0.1:8000).")
+        parser.add_argument("--serve", action="store_true", help="Also serve the admin, and keep running until Ctrl-C.")
+        parser.add_argument(
+            "--address", default="127.0.0.1:8000", help="Host and port for --serve (default: 127.0.0.1:8000)."
+        )
 
     def handle(self, **options: Any) -> None:
-        """Give the demonstration."""
-        signal.signal(signal.SIGTERM, lambda *received: sys.exit(143))  # so that the workers are stopped
+        """Run the demo."""
+        signal.signal(
+            signal.SIGTERM, lambda *received: sys.exit(143)
+        )  # Exit normally, so that the workers are stopped.
         signal.signal(signal.SIGINT, _interrupt_once)
         plan = Plan(**{name: options[name] for name in ("file", "workers", "chunk", "kill_every", "serve", "address")})
         try:
@@ -53,16 +57,16 @@ class Command(BaseCommand):
         except KeyboardInterrupt:
             raise CommandError("Interrupted.", returncode=130) from None
         if not adds_up:
-            raise CommandError("Not everything adds up.")
+            raise CommandError("Some checks failed. See the summary above.")
 
 
 def _interrupt_once(*received: object) -> None:
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # A second Ctrl-C would leave workers that were not told yet.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # A second Ctrl-C could leave some workers running.
     raise KeyboardInterrupt
 
 
 def seconds(text: str) -> float:
-    """Return a number of seconds above 0."""
+    """Parse a positive number of seconds."""
     if not 0 < (number := float(text)) < float("inf"):
         raise ValueError(text)
     return number

@@ -1,4 +1,4 @@
-"""Enqueue one task per row of an order file."""
+"""The `import_orders` command: enqueue one job per row of an order file."""
 
 from __future__ import annotations
 
@@ -15,36 +15,36 @@ from shop.spreadsheet import HeaderError
 class Command(BaseCommand):
     """`manage.py import_orders FILE`."""
 
-    help = f"Enqueues one task per row of a CSV file with the columns {', '.join(COLUMNS)}, all of them or none."
+    help = f"Enqueues one job per row of a CSV file, in one transaction. Required columns: {', '.join(COLUMNS)}."
     requires_migrations_checks = True
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the arguments."""
         parser.add_argument("file", type=Path, metavar="FILE")
-        parser.add_argument("--chunk", type=positive, default=500, help="Rows enqueued at once (500).")
+        parser.add_argument("--chunk", type=positive, default=500, help="Rows to enqueue per call (default: 500).")
 
     def handle(self, *, file: Path, chunk: int, **options: Any) -> None:
-        """Import, and say what was refused."""
+        """Import the file and print the rows that were escaped or rejected."""
         try:
-            imported = import_file(file, chunk=chunk, tell=self._tell if options["verbosity"] > 1 else None)
+            imported = import_file(file, chunk=chunk, on_chunk=self._print_counts if options["verbosity"] > 1 else None)
         except (OSError, HeaderError) as error:
             raise CommandError(str(error)) from error
         for line in imported.escaped:
-            self.stdout.write(f"line {line}: characters that cannot be stored were written out")
+            self.stdout.write(f"line {line}: characters that PostgreSQL cannot store were escaped")
         for line, reason in imported.refused:
             self.stdout.write(self.style.WARNING(f"line {line} refused: {reason}"))
-        self._tell(imported)
-        self.stdout.write(f"batch {imported.batch}: a report is mailed when the last of these rows has ended")
+        self._print_counts(imported)
+        self.stdout.write(f"batch {imported.batch}: a report is mailed when all of these rows have been processed")
 
-    def _tell(self, imported: Imported) -> None:
+    def _print_counts(self, imported: Imported) -> None:
         self.stdout.write(
-            f"{imported.read} rows read, {imported.enqueued} enqueued, {len(imported.duplicates)} there already, "
+            f"{imported.read} rows read, {imported.enqueued} enqueued, {len(imported.duplicates)} duplicates, "
             f"{len(imported.refused)} refused"
         )
 
 
 def positive(text: str) -> int:
-    """Return a whole number from 1."""
+    """Parse a positive integer."""
     if (number := int(text)) < 1:
         raise ValueError(text)
     return number
