@@ -1,4 +1,4 @@
-"""Tasks that are unique or limited, and what becomes of them without a worker: the transitions called by hand."""
+"""Unique and concurrency-limited tasks, with helpers that move their jobs through the lifecycle without a worker."""
 
 from __future__ import annotations
 
@@ -95,36 +95,36 @@ def enqueue(task: Any, *args: Any, after: float | None = None) -> int:
 
 
 def claim_and_pick_up(**more: Any) -> PickedUp:
-    """Claim what stands in the line, as a worker would, and pick it up."""
+    """Claim the ready jobs and acquire their slots and keys, as a worker would."""
     deliveries = claim(**more)
     return lifecycle.pick_up(deliveries) if deliveries else PickedUp()
 
 
 def run(**more: Any) -> Delivery:
-    """Claim and pick up the one that stands in the line."""
+    """Claim the only ready job, acquire its slot and key, and return its delivery."""
     (delivery,) = claim_and_pick_up(**more).taken
     return delivery
 
 
 def parked(key: str | None = None) -> list[int]:
-    """Return the ids of the parked, oldest first."""
+    """Return the ids of the parked jobs, oldest first."""
     rows = BlockedExecution.objects.order_by("id")
     return list((rows if key is None else rows.filter(key=key)).values_list("id", flat=True))
 
 
 def slots(key: str | None = None) -> dict[int, int]:
-    """Return {message: ordinal} of the slots held."""
+    """Return {job id: slot number} for the slots that are held."""
     rows = Slot.objects.all()
     return dict((rows if key is None else rows.filter(key=key)).values_list("message_id", "ordinal"))
 
 
 def keys() -> dict[str, int]:
-    """Return {key: message} of the uniqueness keys held."""
+    """Return {key: job id} for the uniqueness keys that are held."""
     return dict(UniquenessKey.objects.values_list("key", "message_id"))
 
 
 def lapse_slots(*ids: int) -> None:
-    """Let the leases of the slots of these messages have run out a second ago."""
+    """Make the slot leases of these jobs expire one second ago."""
     execute(
         "UPDATE pgbus_semaphore_slots SET leased_until = statement_timestamp() - interval '1 second'"
         " WHERE message_id = ANY (%s)",
@@ -133,7 +133,7 @@ def lapse_slots(*ids: int) -> None:
 
 
 def make_parked_due(*ids: int) -> None:
-    """Let these parked tasks be due."""
+    """Make these parked jobs due."""
     execute(
         "UPDATE pgbus_blocked_executions SET due_at = statement_timestamp() - interval '1 second' WHERE id = ANY (%s)",
         [list(ids)],
@@ -141,7 +141,7 @@ def make_parked_due(*ids: int) -> None:
 
 
 def silence(*deliveries: Iterable[Any]) -> None:
-    """Let nothing have been heard of these runs for longer than their lease and their slot's."""
+    """Expire the job and slot leases of these deliveries, as if their worker had stopped sending heartbeats."""
     ids = [delivery.id for delivery in deliveries]  # type: ignore[attr-defined]
     from tests.line import lapse
 

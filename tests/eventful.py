@@ -1,4 +1,4 @@
-"""Handlers of events, and what becomes of their copies without a worker: the transitions called by hand."""
+"""Event handlers, with helpers that move their deliveries through the lifecycle without a worker."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.sessions import execute
 EVENTS = Level("@events", 0)
 SUSPECT_EVENTS = Level("@events", 0, True)
 
-# What ran, as (handler, event): emptied by whoever looks.
+# The (handler, event id) of each handler call. Tests that read this list must clear it.
 ran: list[tuple[str, UUID]] = []
 
 
@@ -38,7 +38,7 @@ PLAIN = f"{__name__}.plain"
 
 
 def declare() -> None:
-    """Write the subscriptions of this module alone."""
+    """Save the subscriptions of this module's handlers only."""
     subscriptions.declare(handlers[path] for path in (ONCE, PLAIN))
 
 
@@ -64,7 +64,7 @@ def pick_up(*deliveries: Delivery) -> PickedUp:
 
 
 def picked_up(event: UUID | None = None) -> Delivery:
-    """Publish, claim and pick up; return the delivery that has its claim."""
+    """Publish an event, claim its delivery and acquire the idempotency claim. Return the delivery."""
     publish_once(event)
     delivery = claim_event()
     assert pick_up(delivery).taken == [delivery]
@@ -76,7 +76,7 @@ def claim_of(event: UUID, handler: str = ONCE) -> ProcessedEvent | None:
 
 
 def silence_claim(event: UUID) -> None:
-    """Let the lease of a claim have run out a second ago."""
+    """Make the lease of an event's idempotency claim expire one second ago."""
     execute(
         "UPDATE pgbus_processed_events SET leased_until = statement_timestamp() - interval '1 second' WHERE event_id = %s",
         [event],

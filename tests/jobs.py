@@ -60,7 +60,7 @@ def snoozes(seconds: float) -> None:
 
 @task
 def waits(gate: str) -> str:
-    """Run until the test opens the gate; only where test and worker share a process."""
+    """Block until the test sets `gates[gate]`. This works only if the worker runs in the test's process."""
     reached[gate].set()
     gates[gate].wait(30)
     calls.append(gate)
@@ -95,7 +95,7 @@ async def sleeps_for_ever() -> None:
 
 @task
 def chain(links: int) -> None:
-    """Enqueue the next one, as a job may."""
+    """Enqueue another `chain` job from inside a job, until `links` reaches zero."""
     if links:
         chain.enqueue(links - 1)
 

@@ -1,4 +1,4 @@
-"""Jobs in the line and what becomes of them, without a worker: the transitions called by hand."""
+"""Helpers that enqueue, claim and settle jobs by calling the lifecycle functions directly, without a worker."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ DEFAULT = Level("default", 0)
 SUSPECTS = Level("default", 0, True)
 ERROR = '{"exception": "builtins.ValueError", "traceback": "no", "worker": "w", "attempt": 1}'
 
-# Commits, and is undone by emptying our tables only: a tenth of the time that all tables of all apps take.
+# For tests that commit. Flushing only the pgbus tables takes a tenth of the time of flushing all apps.
 COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])
-UP_SINCE = "pg_postmaster_start_time() +"  # Without the sum it identifies the server, and must not move.
-# The guards that tell a delivery from a later one.
+UP_SINCE = "pg_postmaster_start_time() +"  # Includes "+" to skip uses that identify the server, which must not change.
+# The SQL conditions that distinguish a delivery from a later delivery of the same job.
 SAME_OUTCOME = "(message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))"
 SAME_HELD = "(message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))"
 MODULES: dict[str, Any] = {
@@ -50,13 +50,13 @@ MODULES: dict[str, Any] = {
 
 @pytest.fixture(autouse=True)
 def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the server seem to have been up for long, and this process to have announced nothing yet."""
+    """Make PostgreSQL appear to have been up for a day, and reset this process's record of sent notifications."""
     monkeypatch.setattr(wake, "_sent", wake._Sent())
     server_started(monkeypatch, "1 day")
 
 
 def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
-    """Let the statements of the line believe that PostgreSQL was started so long ago."""
+    """Patch the SQL statements so that PostgreSQL appears to have started `ago` (an interval) in the past."""
     since = f"(statement_timestamp() - interval '{ago}') +"
     for component, module in MODULES.items():
         for name, statement in list(vars(module).items()):
@@ -69,7 +69,7 @@ def work(queue: str = "default", priority: int = 0, **more: Any) -> NewWork:
 
 
 def put(number: int = 1, **more: Any) -> list[int]:
-    """Enqueue and return the ids."""
+    """Enqueue `number` jobs and return their ids."""
     asked = work(**more)
     return [one.id for one in lifecycle.enqueue_many(asked, [asked.payload] * number)]
 
@@ -120,7 +120,7 @@ def holding(*deliveries: Delivery) -> Held:
 
 
 def lapse(*ids: int) -> None:
-    """Let the leases of these messages have run out a second ago."""
+    """Make the leases of these jobs expire one second ago."""
     execute(
         "UPDATE pgbus_messages SET leased_until = statement_timestamp() - interval '1 second' WHERE id = ANY (%s)",
         [list(ids)],
@@ -132,7 +132,7 @@ def release(*ids: int) -> list[int]:
 
 
 def make_due(*ids: int) -> None:
-    """Let these delayed messages be due."""
+    """Make these delayed jobs due."""
     execute(
         "UPDATE pgbus_delayed SET due_at = statement_timestamp() - interval '1 second' WHERE id = ANY (%s)", [list(ids)]
     )
@@ -144,7 +144,7 @@ def state(id: int) -> str | None:
 
 
 def leased_for(id: int) -> float | None:
-    """Return how long the lease of a message still is, by the database's clock."""
+    """Return the seconds left on a job's lease by the database's clock, or None if it has no lease."""
     ((seconds,),) = execute(
         "SELECT extract(epoch FROM leased_until - clock_timestamp()) FROM pgbus_messages WHERE id = %s", [id]
     )
@@ -152,7 +152,11 @@ def leased_for(id: int) -> float | None:
 
 
 def changed(name: str, old: str, new: str = "") -> Any:
-    """Return a statement (of `queues/sql.py`, or named like `concurrency.FREE`) with a part of its text replaced."""
+    """
+    Return a copy of a SQL statement with `old` replaced by `new`.
+
+    `name` is a statement in `queues.sql`, or has a component prefix, as in `concurrency.FREE`.
+    """
     module, name = placed(name)
     statement: Any = getattr(module, name)
     assert old in statement.sql, f"{name} does not contain {old!r}"
@@ -160,13 +164,13 @@ def changed(name: str, old: str, new: str = "") -> Any:
 
 
 def placed(name: str) -> tuple[Any, str]:
-    """Return the module in which a statement stands, and its name there."""
+    """Resolve a name like `concurrency.FREE` to the statement's module and attribute name."""
     component, _, name = name.rpartition(".")
     return MODULES[component or "queues"], name
 
 
 def fails_without(name: str, guard: str, instead: str = "") -> Callable[[Callable[[], None]], Callable[..., None]]:
-    """Run a test twice: as it is, and with a guard taken out of a statement, when it has to fail."""
+    """Run a test twice: normally, and with the clause `guard` removed from a SQL statement, when it must fail."""
 
     def decorate(test: Callable[[], None]) -> Callable[..., None]:
         cases = [True, pytest.param(False, marks=pytest.mark.mutation)]

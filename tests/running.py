@@ -22,7 +22,7 @@ def a_plan(queues: str = "*", threads: int = 4, **options: Any) -> ProcessPlan:
 
 
 class InThread:
-    """A worker process that is a thread of this one."""
+    """Runs a `WorkerProcess` in a thread of the test's process."""
 
     def __init__(self, plan: ProcessPlan) -> None:
         self.asked = Demands()
@@ -39,21 +39,21 @@ class InThread:
             connections.close_all()
 
     def stop(self, level: Level = Level.DRAIN, timeout: float = 30) -> int | None:
-        """Ask it to end and return its exit code."""
+        """Request a shutdown and return the worker's exit code."""
         self.asked.ask(level)
         return self.join(timeout)
 
     def join(self, timeout: float = 30) -> int | None:
-        """Return its exit code once it has ended."""
+        """Wait for the worker to stop and return its exit code."""
         self._thread.join(timeout)
-        assert not self._thread.is_alive(), "the worker does not end"
+        assert not self._thread.is_alive(), "The worker did not stop in time."
         self.asked.close()
         return self.code
 
 
 @contextmanager
 def a_worker(queues: str = "*", **options: Any) -> Iterator[InThread]:
-    """Run a worker for the length of a block."""
+    """Run a worker for the duration of a `with` block."""
     worker = InThread(a_plan(queues, **options))
     try:
         yield worker

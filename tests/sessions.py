@@ -1,4 +1,4 @@
-"""More than one session at the database, in an order that the test decides."""
+"""Run code on several database connections, in an order that the test controls."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from django.db import connection, connections, transaction
 from django.db.backends.postgresql.psycopg_any import IsolationLevel
 
 T = TypeVar("T")
-PATIENCE = 20.0  # seconds until a test that hangs fails; never a proof
-POOLED = "PGBUS_TEST_DIRECT_URL" in os.environ  # a pooler lends us the server's sessions: ours is the one with our name
+PATIENCE = 20.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
+POOLED = "PGBUS_TEST_DIRECT_URL" in os.environ  # Behind a pooler, sessions are identified by name instead of pid.
 BLOCKED = """
     SELECT EXISTS (
         SELECT
@@ -34,7 +34,7 @@ NAMED = """
 
 
 class Session:
-    """A thread with a connection of its own that does what it is told, one thing after the other."""
+    """A thread with its own database connection. It runs the calls that it is given one at a time."""
 
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1)
@@ -46,22 +46,22 @@ class Session:
 
     @property
     def pid(self) -> int:
-        """Return its process at the server; through a pooler that of its transaction, while it is in one."""
+        """Return the session's backend pid. Behind a pooler, this is the backend of its current transaction."""
         if not POOLED:
             return self._pid
         found = _execute(NAMED, [self.name])
         return int(found[0][0]) if found else self.do(_backend_pid)
 
     def do(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
-        """Return what the call returns, over there."""
+        """Run a call in the session's thread and return its result."""
         return self.begin(call, *args, **kwargs).result(PATIENCE)
 
     def begin(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> Future[T]:
-        """Start a call that may have to wait for somebody."""
+        """Start a call in the session's thread and return a future. Use this for calls that may block."""
         return self._thread.submit(call, *args, **kwargs)
 
     def sql(self, text: str, *params: Any) -> list[Any]:
-        """Run a statement over there and return its rows."""
+        """Run a statement on the session's connection and return its rows."""
         return self.do(_execute, text, params)
 
     def open(self) -> None:
@@ -70,39 +70,38 @@ class Session:
         self.do(self._atomic.__enter__)
 
     def commit(self) -> None:
-        """End the transaction."""
+        """Commit the transaction."""
         self.do(self._atomic.__exit__, None, None, None)
 
     def roll_back(self) -> None:
-        """End the transaction as if it had never been."""
+        """Roll back the transaction."""
         self.do(transaction.set_rollback, True)
         self.commit()
 
     def wait_until_blocked(self) -> None:
-        """Return once its statement waits for a lock of somebody else."""
+        """Wait until the session's statement is blocked by another session's lock."""
         deadline = time.monotonic() + PATIENCE
         while not self.is_blocked():
-            assert time.monotonic() < deadline, "nobody waits"
+            assert time.monotonic() < deadline, "Timed out waiting for the session to block on a lock."
 
     def is_blocked(self) -> bool:
-        """Return whether its statement waits for a lock of somebody else."""
+        """Return whether the session's statement is blocked by another session's lock."""
         if POOLED:
-            _execute(
-                "SELECT pg_stat_clear_snapshot()"
-            )  # A transaction sees the activity as it was when it first looked.
+            # PostgreSQL caches pg_stat_activity for the rest of a transaction.
+            _execute("SELECT pg_stat_clear_snapshot()")
         return bool(_execute(BLOCKED, [POOLED, self.name, self._pid])[0][0])
 
     def close(self) -> None:
-        """Leave."""
-        self.do(_leave)
+        """Close the connection and stop the thread."""
+        self.do(_close_connections)
         self._thread.shutdown()
 
 
 def until(true: Callable[[], Any]) -> None:
-    """Return once it is true; a test that fails fails here after a while."""
+    """Poll until the callable returns a true value. Fail the test on timeout."""
     deadline = time.monotonic() + PATIENCE
     while not true():
-        assert time.monotonic() < deadline, "it never came"
+        assert time.monotonic() < deadline, "Timed out waiting for the condition."
         time.sleep(0.005)
 
 
@@ -119,7 +118,7 @@ def sessions(number: int = 1) -> Iterator[Any]:
 
 @contextmanager
 def strict_session() -> Iterator[Session]:
-    """Yield a session whose transactions go on seeing what they saw first, as a project may set it in `OPTIONS`."""
+    """Yield a session that uses REPEATABLE READ, which a project can configure in `OPTIONS`."""
     with mock.patch.dict(connection.settings_dict["OPTIONS"], isolation_level=IsolationLevel.REPEATABLE_READ):
         one = Session()
         try:
@@ -128,9 +127,9 @@ def strict_session() -> Iterator[Session]:
             one.close()
 
 
-def _leave() -> None:
+def _close_connections() -> None:
     if connection.connection is not None:
-        connection.connection.close()  # What the session was set to must not go back to a pool.
+        connection.connection.close()  # Do not return a connection with changed settings to a pool.
     connections.close_all()
 
 

@@ -1,16 +1,17 @@
 """
-The settings of the test project, and of the tools that import settings (mypy, Sphinx).
+Settings for the test project, also used by mypy and Sphinx. These environment variables change them:
 
-    DATABASE_URL                     a server to use instead of the embedded one
-    PGBUS_TEST_PGDATA                folder of the embedded server, kept; without it each run, and each of xdist's
-                                     processes, has its own, deleted after it
-    PGBUS_EMBEDDED=0                 start no server: for tools that only read
-    PGBUS_TEST_SUFFIX                added to the names of the test databases, so that runs can share a server
-    PGBUS_TEST_XID_EPOCH=N           a new embedded server starts as if N * 2^32 transactions had run
-    PGBUS_TEST_UNFOLD=1              django-unfold is among the apps
-    PGBUS_TEST_SERVER_SIDE_BINDING=1, PGBUS_TEST_POOL=1      the suite once more with that option of psycopg
-    PGBUS_TEST_ORDERS                the file of 6,919 real orders: the demonstration is given with it too, which takes long
-    PGBUS_TEST_DIRECT_URL            DATABASE_URL is a transaction pooler, and this is the server behind it (tools/pooler)
+    DATABASE_URL                      Use this server instead of the embedded one.
+    PGBUS_TEST_PGDATA                 Keep the embedded server's data in this directory. By default, each run and each
+                                      xdist worker gets a temporary directory.
+    PGBUS_EMBEDDED=0                  Start no server, for tools that do not need a database.
+    PGBUS_TEST_SUFFIX                 Suffix for the test database names, so that several runs can share a server.
+    PGBUS_TEST_XID_EPOCH=N            Start a new embedded server as if N * 2^32 transactions had run.
+    PGBUS_TEST_UNFOLD=1               Add django-unfold to the installed apps.
+    PGBUS_TEST_SERVER_SIDE_BINDING=1  Enable psycopg's server-side parameter binding.
+    PGBUS_TEST_POOL=1                 Enable psycopg's connection pool.
+    PGBUS_TEST_ORDERS                 Path to the file of 6,919 real orders, for a slow test of the demo.
+    PGBUS_TEST_DIRECT_URL             The server behind the transaction pooler at DATABASE_URL (see tools/pooler).
 """
 
 from __future__ import annotations
@@ -28,8 +29,8 @@ import environ
 
 env = environ.Env()
 sys.path.append(str(Path(__file__).parents[1] / "example_project"))
-MEMORY_NEEDED = 4 << 30  # bytes free, of which a server uses a tenth
-MADE_FOR = "PGBUS_TEST_PGDATA_MADE_FOR"  # "run" or a name of xdist's; not set where a person has chosen the folder
+MEMORY_NEEDED = 4 << 30  # Free bytes required to use /dev/shm. One server uses about a tenth of this.
+MADE_FOR = "PGBUS_TEST_PGDATA_MADE_FOR"  # "run" or an xdist worker id. Unset if the user chose the directory.
 XID_EPOCH = int(os.environ.get("PGBUS_TEST_XID_EPOCH") or 0)
 SERVER = {
     "fsync": "off",
@@ -56,11 +57,11 @@ def embedded_server(folder: str | Path, *, keep: bool, xid_epoch: int) -> Any:
 
 
 def _embedded(name: str) -> dict[str, Any]:
-    # A database each is not enough for xdist: the oldest transaction, which streams wait for, is the server's.
+    # Each xdist worker needs its own server, because streams wait for the oldest transaction on the whole server.
     worker = os.environ.get("PYTEST_XDIST_WORKER")
     needs_its_own = worker is not None and os.environ.get(MADE_FOR) == "run"
     keep = "PGBUS_TEST_PGDATA" in os.environ and not needs_its_own
-    if not keep:  # the processes that tests start inherit both, and so share the server
+    if not keep:  # Subprocesses inherit both variables, so they share this server.
         os.environ[MADE_FOR] = worker or "run"
         os.environ["PGBUS_TEST_PGDATA"] = str(place_for_a_run() / f"pgbus-test-{secrets.token_hex(4)}")
     server = embedded_server(os.environ["PGBUS_TEST_PGDATA"], keep=keep, xid_epoch=XID_EPOCH)
@@ -69,13 +70,13 @@ def _embedded(name: str) -> dict[str, Any]:
 
 
 def server_is_shared() -> bool:
-    """Return whether other processes of xdist run their tests on the server of this one."""
+    """Return whether other xdist workers use the same PostgreSQL server as this process."""
     worker = os.environ.get("PYTEST_XDIST_WORKER")
     return worker is not None and (bool(os.environ.get("DATABASE_URL")) or os.environ.get(MADE_FOR) != worker)
 
 
 def place_for_a_run() -> Path:
-    """Return where a server that lives for one run lies: in memory where there is plenty, which halves the start."""
+    """Return the parent directory for a temporary server. Prefer /dev/shm, which halves the startup time."""
     memory = Path("/dev/shm")
     with contextlib.suppress(OSError):
         room = os.statvfs(memory)
@@ -127,7 +128,7 @@ INSTALLED_APPS = [
     "django_pgbus",
     "shop",  # the example is tested too
 ]
-# For the workers that tests start. Importing and checking the admin and the shop would be a quarter of their start.
+# Apps for the workers that tests start. Loading the admin and the shop would take a quarter of their startup time.
 WORKER_APPS = [*(app for app in INSTALLED_APPS if app in {"django_tasks", "django_pgbus"}), "tests.processes"]
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
@@ -162,6 +163,6 @@ PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 USE_TZ = True
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 
-SHOP_HOME = Path(tempfile.gettempdir()) / "pgbus-test-shop"  # tests that write there set their own
+SHOP_HOME = Path(tempfile.gettempdir()) / "pgbus-test-shop"  # Tests that write files override this.
 SHOP_MAIL_FOLDER = str(SHOP_HOME / "mail")
 SHOP_GATEWAY_URL = "http://127.0.0.1:9"

@@ -1,7 +1,7 @@
 """
-A real `manage.py runworker`: started, asked, killed, and looked at from outside.
+Start, inspect and kill real `manage.py runworker` processes.
 
-Nothing here proves anything by sleeping: `until` looks again and again, and fails after a while.
+Tests do not sleep for a fixed time. They use `until()`, which polls a condition and fails on timeout.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from tests.processes import tasks
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = Path(__file__).with_name("manage.py")
-PATIENCE = 40.0  # seconds until a test that hangs fails; never a proof
-JOBS = "the jobs of a worker"  # the name of their sessions; the worker's own are called `pgbus ...`
+PATIENCE = 40.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
+JOBS = "the jobs of a worker"  # application_name of job connections. The worker's own start with "pgbus".
 SESSIONS = f"""
     FROM pg_stat_activity
     WHERE datname = current_database()
@@ -36,10 +36,10 @@ T = TypeVar("T")
 
 
 def until(true: Callable[[], T], seconds: float = PATIENCE) -> T:
-    """Return what it returns once that is true."""
+    """Poll until the callable returns a true value, and return that value. Fail the test on timeout."""
     deadline = time.monotonic() + seconds
     while not (result := true()):
-        assert time.monotonic() < deadline, "It did not happen."
+        assert time.monotonic() < deadline, "Timed out waiting for the condition."
         time.sleep(0.02)
     return result
 
@@ -52,26 +52,26 @@ def execute(text: str, *params: Any) -> list[tuple[Any, ...]]:
 
 
 def value(text: str, *params: Any) -> Any:
-    """Return the one value a statement gives."""
+    """Run a statement and return its single value."""
     ((found,),) = execute(text, *params)
     return found
 
 
 def prepare_runs() -> None:
-    """Have an empty table for what jobs write down."""
+    """Create or empty the table in which test jobs record their events."""
     execute(tasks.CREATE)
     execute("TRUNCATE process_test_runs")
 
 
 def runs(name: str, event: str | None = None) -> int:
-    """Return how often a job of this name wrote this event down."""
+    """Count the events recorded by jobs with this name, optionally only those of one kind."""
     if event is None:
         return int(value("SELECT count(*) FROM process_test_runs WHERE name = %s", name))
     return int(value("SELECT count(*) FROM process_test_runs WHERE name = %s AND event = %s", name, event))
 
 
 def when(name: str, event: str, which: str = "min") -> float:
-    """Return the time of the first (or `max`: the last) such row, in seconds of the database's clock."""
+    """Return the database time, in epoch seconds, of the first matching event, or the last with `which="max"`."""
     assert which in {"min", "max"}
     return float(
         value(
@@ -85,7 +85,7 @@ def database_time() -> float:
 
 
 def row(id: Any) -> dict[str, Any]:
-    """Return a message that stands in the line, leased or not."""
+    """Return a job's row in `pgbus_messages`, whether or not it is leased."""
     names = "delivery, attempts, suspect, started, leased_until, errors::text, extract(epoch FROM ready_at)::float8"
     ((*values,),) = execute(f"SELECT {names} FROM pgbus_messages WHERE id = %s", int(id))
     return dict(
@@ -100,7 +100,7 @@ def archived(id: Any) -> dict[str, Any]:
 
 
 def dead(id: Any) -> dict[str, Any]:
-    """Return a dead letter; its errors as objects."""
+    """Return a dead letter, with its errors parsed from JSON."""
     ((attempts, reason, errors),) = execute(
         "SELECT attempts, reason, errors::text FROM pgbus_dead_letters WHERE id = %s", int(id)
     )
@@ -126,17 +126,17 @@ def count(table: str) -> int:
 
 
 def job_sessions() -> int:
-    """Return how many connections the jobs of all workers have."""
+    """Count the database connections that jobs use, across all workers."""
     return sessions(JOBS)
 
 
 def sessions(like: str | None = None) -> int:
-    """Return how many connections the workers have: those with a name like this, or all."""
+    """Count the workers' connections, optionally only those whose application name matches `like`."""
     return int(value(f"SELECT count(*) {SESSIONS}", like, like))
 
 
 def terminate(like: str | None = None) -> int:
-    """End the sessions of workers whose name is like this, or all, and return how many there were."""
+    """Terminate the workers' connections, optionally only those matching `like`, and return their number."""
     return len(execute(f"SELECT pg_terminate_backend(pid) {SESSIONS}", like, like))
 
 
@@ -152,7 +152,7 @@ def _stat(pid: int) -> tuple[str, int] | None:
 
 
 def alive(pid: int) -> bool:
-    """Return whether a process runs; one that has ended and was not collected does not."""
+    """Return whether a process is running. A zombie does not count."""
     stat = _stat(pid)
     return stat is not None and stat[0] not in "ZX"
 
@@ -181,18 +181,18 @@ class RunWorker:
         *arguments: str,
         prefix: Sequence[str] = (),
         environment: dict[str, str] | None = None,
-        **said: Any,
+        **worker_settings: Any,
     ) -> None:
         self.log_file = folder / f"worker-{time.monotonic_ns()}.log"
         self._known: set[int] = set()
-        said = {"database": database, "pgbus": {}, **said}
+        worker_settings = {"database": database, "pgbus": {}, **worker_settings}
         # The database is given explicitly, and may be on a server of the test's own.
         dropped = {"DATABASE_URL", "PGBUS_DATABASES_UNDER_TEST"}
         variables = {name: text for name, text in os.environ.items() if name not in dropped}
         variables |= {
             "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
-            "PGBUS_TEST_WORKER": json.dumps(said),
-            "PGBUS_EMBEDDED": "0",  # the server is up; one that is stopped must stay so
+            "PGBUS_TEST_WORKER": json.dumps(worker_settings),
+            "PGBUS_EMBEDDED": "0",  # Do not restart a server that the test has stopped.
             "PYTHONPATH": str(ROOT),
             "PYTHONUNBUFFERED": "1",
             **(environment or {}),
@@ -214,7 +214,7 @@ class RunWorker:
         return self.log_file.read_text(errors="replace")
 
     def children(self) -> list[int]:
-        """Return the worker processes that live, oldest first."""
+        """Return the pids of the running worker processes in ascending order."""
         found = []
         for entry in Path("/proc").iterdir():
             if entry.name.isdigit():
@@ -226,10 +226,10 @@ class RunWorker:
         return sorted(found)
 
     def ready(self, processes: int = 1, seconds: float = PATIENCE) -> list[int]:
-        """Wait until so many processes have said that they work, and return their ids."""
+        """Wait until this many worker processes have registered in the database, and return their pids."""
 
         def working() -> list[int]:
-            assert self.process.poll() is None, f"It ended with {self.process.returncode}."
+            assert self.process.poll() is None, f"runworker exited with code {self.process.returncode}."
             children = self.children()
             there = {pid for (pid,) in execute("SELECT pid FROM pgbus_workers")}
             return children if len(children) == processes and there >= set(children) else []
@@ -240,11 +240,11 @@ class RunWorker:
         self.process.send_signal(number)
 
     def wait(self, seconds: float = PATIENCE) -> int:
-        """Return its exit code once it has ended."""
+        """Wait for `runworker` to exit and return its exit code."""
         return self.process.wait(seconds)
 
     def stop(self, seconds: float = PATIENCE) -> int:
-        """Ask it to end and return its exit code."""
+        """Send SIGTERM to `runworker` and return its exit code."""
         self.send(signal.SIGTERM)
         return self.wait(seconds)
 
@@ -252,7 +252,7 @@ class RunWorker:
         until(lambda: text in self.log, seconds)
 
     def end(self) -> None:
-        """Leave nothing running."""
+        """Kill `runworker` and any of its worker processes that are still running."""
         with contextlib.suppress(OSError):
             self.children()
         if self.process.poll() is None:
@@ -266,21 +266,25 @@ class RunWorker:
 
 
 def described(settings: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:
-    """Return an entry of DATABASES that another process can be given, with `more`, whose OPTIONS are added."""
+    """Return a serializable DATABASES entry for a subprocess. `more` overrides its keys and extends its OPTIONS."""
     kept = ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT", "CONN_MAX_AGE", "CONN_HEALTH_CHECKS")
     options = {**settings["OPTIONS"], "application_name": JOBS, **more.get("OPTIONS", {})}
-    if more.get("CONN_MAX_AGE", 0) != 0:  # Django refuses both together
+    if more.get("CONN_MAX_AGE", 0) != 0:  # Django does not allow persistent connections together with a pool.
         options.pop("pool", None)
     return {**{name: settings[name] for name in kept if name in settings}, **more, "OPTIONS": options}
 
 
 @contextlib.contextmanager
 def started(folder: Path, settings: dict[str, Any], *, tell: bool = True) -> Iterator[Callable[..., RunWorker]]:
-    """Yield what starts workers; all of them end with the block, and with `tell` their logs are shown if the test failed."""
+    """
+    Yield a function that starts workers, and kill them all when the block ends.
+
+    If `tell` is true, print their logs, which pytest shows when the test fails.
+    """
     workers: list[RunWorker] = []
 
-    def start(*arguments: str, database_more: dict[str, Any] | None = None, **said: Any) -> RunWorker:
-        worker = RunWorker(folder, described(settings, database_more or {}), *arguments, **said)
+    def start(*arguments: str, database_more: dict[str, Any] | None = None, **worker_settings: Any) -> RunWorker:
+        worker = RunWorker(folder, described(settings, database_more or {}), *arguments, **worker_settings)
         workers.append(worker)
         return worker
 

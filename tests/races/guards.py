@@ -1,4 +1,4 @@
-"""Breaking a rule on purpose, to see its test fail; and telling who waits for whom, without a clock."""
+"""Helpers for race tests: mutations that must make a test fail, and checks for whether a session is blocked."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any
 
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let a pick-up wait for another transaction for as long as a test needs, where it would give up soon."""
+    """Raise the lock timeout for acquiring slots and keys, so that a test can hold a lock for as long as it needs."""
     monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "5s")
 
 
 def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Run a test as it is, and once more with each of the rules broken, when it has to fail."""
+    """Run a test normally, and then once with each mutation applied, when it must fail."""
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
         names = ["holds", *(f"fails {break_it.__doc__ or break_it.__name__}" for break_it in broken)]
@@ -64,7 +64,7 @@ def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., No
 
 
 def without(name: str, *guards: str | tuple[str, str]) -> Break:
-    """Take guards out of a statement, or put others in their place."""
+    """Return a mutation that removes clauses from a SQL statement. An (old, new) pair replaces a clause."""
 
     def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
         for guard in guards:
@@ -82,7 +82,7 @@ def without(name: str, *guards: str | tuple[str, str]) -> Break:
 
 
 def at_the_same_time(*broken: Break) -> Break:
-    """Break several rules, where each alone would do."""
+    """Combine mutations, for safeguards that are redundant and so must all be removed for a test to fail."""
 
     def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
         for one in broken:
@@ -93,42 +93,42 @@ def at_the_same_time(*broken: Break) -> Break:
 
 
 def nobody_looks_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """if nobody looks again"""
+    """without the promotion check after commit"""
     monkeypatch.setattr(releasing._PromotionHook, "speak", lambda self: None)
 
 
 @contextmanager
 def as_if_it_died_before_it_looked() -> Iterator[None]:
-    """Let what is committed in this block be committed by a process that died before its look."""
+    """Skip the promotion check after commits in this block, as if the process had died right after committing."""
     with mock.patch.object(releasing._PromotionHook, "speak"):
         yield
 
 
 def waits(session: Session, call: Future[Any]) -> bool:
-    """Return whether a call begun over there waits for a lock of somebody else; False once it is done."""
+    """Return True once the call is blocked by another session's lock, or False if it finishes first."""
     deadline = time.monotonic() + PATIENCE
     while not call.done():
         if session.is_blocked():
             return True
-        assert time.monotonic() < deadline, "it neither ends nor waits"
+        assert time.monotonic() < deadline, "Timed out: the call neither finished nor blocked on a lock."
     return False
 
 
 def came_to(call: Future[Any]) -> Any:
-    """Return what a call begun over there came to: its value, or the class of its error."""
+    """Wait for a call and return its result, or the class of the exception that it raised."""
     error = call.exception(PATIENCE)
     return call.result() if error is None else type(error)
 
 
 def at_once(session: Session, call: Callable[..., Any], *args: Any) -> Any:
-    """Return what a call comes to over there, which must wait for nobody."""
+    """Run a call in the session, assert that it does not block, and return its result or exception class."""
     begun = session.begin(call, *args)
-    assert not waits(session, begun), "it waits"
+    assert not waits(session, begun), "The call blocked on a lock."
     return came_to(begun)
 
 
 def started(task: Any, *args: Any, **more: Any) -> Delivery:
-    """Enqueue a task, let it in and pick it up, whatever is broken."""
+    """Enqueue, promote and claim a job, and acquire its constraints. This also works with a mutation applied."""
     id = enqueue(task, *args)
     with mock.patch.object(releasing._PromotionHook, "speak"):
         found = constraints.of(lifecycle.find(id).constraints)

@@ -1,4 +1,4 @@
-"""Consumer groups for tests: a stream with entries, a group, and a worker that follows it."""
+"""Helpers that create streams and consumer groups, and claim ranges as a worker would."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ LEASE = 30.0
 
 @contextmanager
 def nothing_declared() -> Iterator[None]:
-    """Forget what is declared inside, and see nothing of what is declared outside."""
+    """Use empty stream and consumer registries inside the block, and restore them afterwards."""
     before = dict(consumers), dict(streams)
     consumers.clear()
     streams.clear()
@@ -36,7 +36,7 @@ def nothing_declared() -> Iterator[None]:
 
 
 def a_stream(name: str = "ledger", entries: int = 0, **options: Any) -> Stream:
-    """Return a stream that is there, with so many entries: {"n": 1}, {"n": 2} ..."""
+    """Create a stream with `entries` entries, whose payloads are {"n": 1}, {"n": 2} and so on."""
     stream = Stream(name, **options)
     _drop_what_flush_has_made(name, options.get("partition_size"))
     stream.ensure()
@@ -46,7 +46,7 @@ def a_stream(name: str = "ledger", entries: int = 0, **options: Any) -> Stream:
 
 
 def _drop_what_flush_has_made(name: str, size: int | None) -> None:
-    """Drop a log of this name that `flush` has made anew, since a module of other tests declares it."""
+    """Drop a stream of this name that `flush` recreated because another test module declares it."""
     for id, made in StreamLog.objects.filter(name=name, groups=None).values_list("id", "partition_size"):
         if made != (size or logs.PARTITION_SIZE) or not Stream(name).head():
             StreamLog.objects.filter(id=id).delete()
@@ -66,7 +66,7 @@ def nothing(entries: Any) -> None:
 
 
 class Claimer:
-    """What a worker does to claim: looks, then claims; with a fence of its own."""
+    """Probes a stream and claims ranges like a worker, with its own visibility horizon (`Fence`)."""
 
     def __init__(self, stream: str = "ledger", group: str = "totals", *, limit: int = 100) -> None:
         self.group: GroupId = groups.find(stream, group)
@@ -78,7 +78,7 @@ class Claimer:
         self.done: uuid.UUID | None = None
 
     def look(self) -> Any:
-        """Look, note what the snapshot proves, and return the row."""
+        """Probe the group, update the visibility horizon from the snapshot, and return the probe's row."""
         (row,) = groups.probe([self.group.id], self.system)
         self.fence.head = max(self.fence.head, row.head)
         self.fence.settled = max(self.fence.settled, row.settled_head)
@@ -88,7 +88,7 @@ class Claimer:
         return row
 
     def claim(self, token: uuid.UUID | None = None) -> Claim:
-        """Claim, without a look before."""
+        """Claim a range without probing first."""
         found = leases.claim(
             self.group,
             self.fence,
@@ -106,7 +106,7 @@ class Claimer:
         return found
 
     def poll(self) -> list[int]:
-        """Look and claim, and return the positions that were claimed; the range before counts as handled."""
+        """Probe, claim and return the claimed positions. The previous range is marked as handled."""
         let_others_end()
         self.look()
         held = self.claim().range
@@ -116,9 +116,9 @@ class Claimer:
 
 def let_others_end() -> None:
     """
-    Wait for transactions of other tests on this server: what ran when a hole was seen delays its proof.
+    Wait for other tests' transactions on this server, because they delay the proof that a gap is permanent.
 
-    Not for ever: they may wait for ours.
+    The wait is limited to half a second, since those transactions may be waiting for this test.
     """
     them = _others()
     deadline = time.monotonic() + 0.5
