@@ -14,7 +14,7 @@ from django.test import TestCase, TransactionTestCase, testcases
 
 from django_pgbus.streams import stream
 
-# A table without pages and statistics is already as TRUNCATE would leave it. A partitioned table has no pages of its own.
+# Skip tables with no pages and no statistics: they need no TRUNCATE. Partitioned tables never have pages.
 USED_TABLES = """
     SELECT relname
     FROM pg_class
@@ -22,7 +22,7 @@ USED_TABLES = """
       AND pg_table_is_visible(oid)
       AND (relkind = 'p' OR reltuples >= 0 OR pg_relation_size(oid) > 0)
 """
-# A rollback does not take back the positions that a test drew from a stream that `migrate` had created.
+# Sequences are not rolled back, so restart the positions of the streams that `migrate` created.
 RESTART_STREAM_POSITIONS = """
     SELECT setval(oid, 1, false)
     FROM pg_class
@@ -48,9 +48,9 @@ def run_pgbus_receivers(alias):
 
 def reset_pgbus(*, db, **kwargs):
     """
-    Let pgbus react as it does to `flush`, but without creating the tables of every stream that some test module declares.
+    Reset pgbus as `flush` would, but without creating tables for every stream that a test module declares.
 
-    A test that uses a stream creates it, or its first append does.
+    A test that needs a stream creates it explicitly or by appending to it.
     """
     with mock.patch.dict(stream.streams, clear=True):
         run_pgbus_receivers(db)

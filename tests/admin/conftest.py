@@ -1,4 +1,4 @@
-"""People with and without permissions, and a job in every place."""
+"""Fixtures for admin tests: users with and without permissions, and a job in each state."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Places:
 
 @pytest.fixture
 def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the server seem to have been up for long: right after its start nobody counts as silent."""
+    """Make PostgreSQL appear to have been up for a day. Just after a restart, no worker counts as unresponsive."""
     for name in ("KEYS", "HOLDERS"):
         sql = getattr(stats_sql, name).sql
         assert UP_SINCE in sql

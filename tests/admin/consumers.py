@@ -1,4 +1,4 @@
-"""Consumers whose groups the pages show; they are found by the path that is stored."""
+"""Stream consumers for the admin tests. The admin finds them by their stored import path."""
 
 from __future__ import annotations
 
@@ -14,4 +14,4 @@ def totals(entry: Any) -> None:
 
 @consume("ledger", group="mail", sensitive=["token"])
 def mail(entry: Any) -> None:
-    """Read the ledger, whose tokens nobody may read."""
+    """Consume the ledger, whose `token` values are sensitive."""

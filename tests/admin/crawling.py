@@ -1,4 +1,4 @@
-"""Follow the links of the admin, as a person would."""
+"""Crawl the admin by following its links."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ FOLLOWED = {"key", "job", "q", "queue", "event", "waits_for"}  # Sorting and oth
 
 
 def crawl(client, *names):
-    """Return {address: text} of the pages of pgbus that can be reached from these lists, which must all open."""
+    """Return {URL: HTML} for every pgbus page reachable from these change lists. Assert that each page loads."""
     waiting = [reverse(f"admin:pgbus_{name}_changelist") for name in names]
     pages = {}
     while waiting:

@@ -1,3 +1,3 @@
-"""A module that ends the process that imports it, if nobody stops it."""
+"""A module that tries to exit the process when it is imported."""
 
 raise SystemExit(3)

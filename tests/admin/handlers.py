@@ -1,4 +1,4 @@
-"""Handlers whose copies of events the admin shows."""
+"""Event handlers for the admin tests."""
 
 from __future__ import annotations
 
@@ -17,6 +17,6 @@ def audit(event: Any) -> None: ...
 def receipt(event: Any) -> None: ...
 
 
-# The tests write the subscriptions they want to show: no other test's orders come here.
+# Unregister the handlers so that they receive no events from other tests. Admin tests create subscription rows.
 for _path in (f"{__name__}.audit", f"{__name__}.receipt"):
     handlers[_path] = replace(handlers[_path], patterns=())

@@ -1,4 +1,4 @@
-"""What a browser would run of a page, and texts that want to be run."""
+"""Helpers for checking that admin pages escape untrusted text."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ESCAPED = "&lt;script&gt;alert(1)&lt;/script&gt;"
 
 
 class Tags(HTMLParser):
-    """Collects what a browser would run."""
+    """An HTML parser that collects inline code, event handler attributes and images."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -31,7 +31,7 @@ class Tags(HTMLParser):
 
 
 def harmless(client: Client, path: str, *, data: dict[str, Any] | None = None, status: Collection[int] = (200,)) -> str:
-    """Return the text of a page, of which a browser runs nothing that came from outside."""
+    """Request a page, assert that it contains no injected markup, and return its HTML."""
     response = client.post(path, data) if data else client.get(path, follow=True)
     assert response.status_code in status, path
     text = response.content.decode()

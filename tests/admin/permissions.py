@@ -1,4 +1,4 @@
-"""What each page asks for, beyond being staff."""
+"""The permissions that each admin page requires in addition to staff status."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rows of every table, as the pages find them."""
+"""Factories that create rows in the pgbus tables for the admin tests."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def a_dead_letter(**fields: Any) -> DeadLetter:
 
 
 def constraints(*, unique: str = "", limit: str = "", to: int = 1) -> str:
-    """Return what a job carries."""
+    """Return the stored form of a job's uniqueness and concurrency constraints."""
     parts: dict[str, Any] = {}
     if unique:
         parts["unique"] = {"key": unique, "name": "", "strategy": "until_executed", "on_conflict": "reject"}
@@ -144,7 +144,7 @@ def a_lock(holder: int, key: str = "order-17", **fields: Any) -> UniquenessKey:
 
 
 def a_batch(total: int = 0, succeeded: int = 0, failed: int = 0, **fields: Any) -> Batch:
-    """Return a batch of which so much has been folded."""
+    """Create a batch row with these counts."""
     given = {"properties": "{}", "callbacks": "{}", "total": total, "succeeded": succeeded, "failed": failed, **fields}
     return Batch.objects.create(**given)
 
@@ -159,7 +159,7 @@ def a_count(batch: Batch, added: int = 0, succeeded: int = 0, failed: int = 0) -
 
 
 def callbacks(task: str = TASK, queue: str = "default", **more: Any) -> str:
-    """Return what is stored of three callbacks of one task."""
+    """Return the stored form of a batch's three callbacks, all using the same task."""
     one = {"task": task, "queue": queue, "priority": 0, "backend": "default", "due_in": 0.0, **more}
     return json.dumps(dict.fromkeys(("on_finish", "on_success", "on_failure"), one))
 
@@ -182,7 +182,7 @@ def a_worker(**fields: Any) -> Worker:
 
 
 def event(payload: Any = None, headers: Any = None, **fields: Any) -> dict[str, Any]:
-    """Return what a handler's copy of an event has in place of a task and its arguments."""
+    """Return the field values that make a job row an event delivery."""
     body = {"payload": {"order_id": 17} if payload is None else payload, "headers": headers or {}}
     of_event = {"queue": "@events", "task": HANDLER, "topic": "orders.created", "event_id": uuid.uuid4()}
     return {**of_event, "payload": json.dumps(body), **fields}
@@ -191,7 +191,7 @@ def event(payload: Any = None, headers: Any = None, **fields: Any) -> dict[str, 
 def a_subscription(pattern: str = "orders.#", handler: str = HANDLER, **fields: Any) -> Subscription:
     part = compiled(pattern)
     found = {"prefix": part.prefix, "suffix": part.suffix, "regex": part.regex}
-    # It may be there: whoever empties the tables sends `post_migrate`, and what this process has loaded is declared.
+    # The row may exist already: flushing the tables sends `post_migrate`, which saves the loaded subscriptions.
     row, _ = Subscription.objects.update_or_create(
         pattern=pattern, handler=handler, defaults={"queue": "@events", **found, **fields}
     )
@@ -199,7 +199,7 @@ def a_subscription(pattern: str = "orders.#", handler: str = HANDLER, **fields: 
 
 
 def a_claim(holder: Any, **fields: Any) -> ProcessedEvent:
-    """Return the pending claim of a copy whose run beats."""
+    """Create a pending idempotency claim with a live lease for this event delivery."""
     return ProcessedEvent.objects.create(
         event_id=holder.event_id,
         handler=holder.task,
@@ -214,7 +214,7 @@ def an_event_count(name: str, amount: int = 1, status: str = "unrouted", **field
 
 
 def a_run_count(minutes_ago: int = 2, seconds: float = 0.04, waited: float = 0.2, **fields: Any) -> RunCount:
-    """Return what ten runs in one minute came to, each of which took and waited so long."""
+    """Create a statistics row for ten runs in one minute, all with the same run time and wait time."""
     counted = {"queue": "default", "task": TASK, "resolution": "minute", "succeeded": 10}
     counted |= {"bucket": now().replace(second=0, microsecond=0) - timedelta(minutes=minutes_ago), **fields}
     number = sum(counted.get(name, 0) for name in ("succeeded", "failed", "dead", "snoozed"))

@@ -1,4 +1,4 @@
-"""Streams with entries, and rows of every table beside them, as the pages find them."""
+"""Factories that create streams, consumer groups and retry entries for the admin tests."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ GONE_CONSUMER = "shop.consumers.renamed_last_week"
 
 
 def a_stream(name: str = "ledger", entries: int = 0, **options: Any) -> StreamLog:
-    """Return a stream with so many entries; one that `migrate` has made of what is declared makes room for it."""
+    """Create a stream with `entries` entries, replacing any stream of that name that `migrate` created."""
     StreamLog.objects.filter(name=name).delete()
     logs.forget(name)
     with undeclared(name):
@@ -41,7 +41,7 @@ def append(stream: StreamLog, *payloads: Any) -> None:
 
 @contextmanager
 def undeclared(name: str) -> Iterator[None]:
-    """Leave nothing declared behind: whoever migrates or flushes next would make it."""
+    """Discard any declaration of this stream made in the block, so that a later migrate or flush ignores it."""
     before = streams.pop(name, None)
     try:
         yield
@@ -52,13 +52,13 @@ def undeclared(name: str) -> Iterator[None]:
 
 
 def skip(stream: StreamLog, positions: int = 1) -> None:
-    """Take positions that nobody will ever see, as a transaction that is rolled back does."""
+    """Leave a gap of this many positions in the stream, as a rolled-back append does."""
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT nextval('pgbus_stream_{stream.pk}_position') FROM generate_series(1, {positions:d})")
 
 
 def age(stream: StreamLog, by: timedelta, up_to: int = 1 << 40) -> None:
-    """Let entries seem to have been appended so long ago."""
+    """Move the timestamps of the entries up to position `up_to` into the past."""
     with connection.cursor() as cursor:
         cursor.execute(
             f"UPDATE pgbus_stream_{stream.pk} SET appended_at = statement_timestamp() - %s WHERE position <= %s",
@@ -92,7 +92,7 @@ def a_lease(group: ConsumerGroup, low: int, high: int, worker: uuid.UUID | None 
 
 
 def a_failed(group: ConsumerGroup, position: int, **fields: Any) -> EntryException:
-    """Return an entry that failed twice and is tried again in a minute."""
+    """Create a retry entry that has failed twice and is due in a minute."""
     failed = {
         "attempts": 2,
         "due_at": now() + timedelta(minutes=1),
@@ -104,12 +104,12 @@ def a_failed(group: ConsumerGroup, position: int, **fields: Any) -> EntryExcepti
 
 
 def a_waiting(group: ConsumerGroup, position: int, key: str = "order-17") -> EntryException:
-    """Return an entry that waits for an earlier one of its key."""
+    """Create a retry entry that is waiting for an earlier entry with the same key."""
     return EntryException.objects.create(group=group, position=position, key=key)
 
 
 def a_dead(group: ConsumerGroup, position: int, payload: Any = None, **fields: Any) -> EntryException:
-    """Return a dead letter, which carries its entry."""
+    """Create a stream dead letter that includes a copy of its entry's payload."""
     body = {"order_id": 1043, "cents": 1999} if payload is None else payload
     died = {
         "status": "dead",

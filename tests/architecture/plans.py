@@ -1,4 +1,4 @@
-"""What EXPLAIN says of a statement, as plain values."""
+"""Helpers that return EXPLAIN output as plain Python values."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from django.db import connection
 
 from tests.architecture.statements import numbered
 
-Node = dict[str, Any]  # as EXPLAIN has it, and under "Above" the kinds of the nodes above it
+Node = dict[str, Any]  # An EXPLAIN node. The extra key "Above" lists the types of its ancestors.
 
 
 def explained(sql: str, params: Mapping[str, Any] | None = None, *, analyze: bool = False) -> list[Node]:
-    """Return the nodes, from the top down, of the plan that literals get: that of a caller. `analyze` runs it."""
+    """Return the plan nodes, top down, for a statement with literal parameters. `analyze` also executes it."""
     options = "ANALYZE, BUFFERS, TIMING false, " if analyze else ""
     with psycopg.ClientCursor(connection.connection) as cursor:
         (found,) = cursor.execute(f"EXPLAIN ({options}FORMAT JSON) {sql}", params).fetchone()
@@ -24,7 +24,9 @@ def explained(sql: str, params: Mapping[str, Any] | None = None, *, analyze: boo
 
 
 def explained_prepared(sql: str, arguments: str) -> list[Node]:
-    """Return the nodes of the plan that it gets when prepared; `arguments` is SQL, in the order of their first use."""
+    """
+    Return the plan nodes for a prepared statement. `arguments` is SQL that lists the values in order of first use.
+    """
     with psycopg.ClientCursor(connection.connection) as cursor:
         cursor.execute(f"PREPARE planned AS {numbered(sql)}")
         try:

@@ -1,4 +1,4 @@
-"""The statements of the package, and a guard that follows the locks a call takes."""
+"""Collect the package's SQL statements, and check the order in which a call locks tables."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LOCKING = re.compile(r"\bFOR ((NO KEY )?UPDATE|SHARE)\b")
 
 
 def all_statements() -> Iterator[tuple[str, Statement]]:
-    """Yield (dotted name, statement) for every `sql.py` and every statement elsewhere; one about a log is about log 0."""
+    """Yield (dotted name, statement) for every SQL statement in the package. Per-stream statements use stream id 0."""
     seen = set()
     for module in pkgutil.walk_packages(django_pgbus.__path__, "django_pgbus."):
         if ".migrations" in module.name or ".management" in module.name or "pytest_plugin" in module.name:
@@ -32,7 +32,7 @@ def all_statements() -> Iterator[tuple[str, Statement]]:
 
 
 def numbered(sql: str) -> str:
-    """Return the text with $1, $2 ... for %(name)s."""
+    """Return the SQL with its %(name)s placeholders replaced by $1, $2 and so on."""
     names: list[str] = []
 
     def number(match: re.Match[str]) -> str:
@@ -44,14 +44,14 @@ def numbered(sql: str) -> str:
 
 
 def prepare(statement: Statement, alias: str = "default") -> str:
-    """Return the server's complaint about a statement, empty if it prepares."""
+    """Prepare a statement and return PostgreSQL's error message, or an empty string on success."""
     connections[alias].ensure_connection()
     result = connections[alias].connection.pgconn.prepare(b"", numbered(statement.sent).encode())
     return "" if result.status == 1 else result.error_message.decode()
 
 
 def tables_locked(sql: str) -> set[str]:
-    """Return the tables whose existing rows the text changes or locks."""
+    """Return the tables whose existing rows the SQL changes or locks."""
     text = re.sub(r"--[^\n]*", "", sql)
     taken = set(re.findall(r"(?:UPDATE|DELETE FROM) pgbus_(\w+)", text))
     if "DO UPDATE" in text:
@@ -61,7 +61,7 @@ def tables_locked(sql: str) -> set[str]:
     ):
         sources = re.findall(r"(?:FROM|JOIN) pgbus_(\w+)(?: AS (\w+))?", select)
         taken |= {table for table, known_as in sources if not alias or alias == known_as}
-        if alias and alias not in {known_as for _, known_as in sources}:  # it stands before a nested SELECT
+        if alias and alias not in {known_as for _, known_as in sources}:  # The alias precedes a nested SELECT.
             taken |= set(re.findall(rf"pgbus_(\w+) AS {alias}\b", text))
     return taken
 
@@ -72,9 +72,9 @@ class LockOrderBroken(AssertionError):
 
 class LockGuard:
     """
-    Fails when one transaction of a public call locks tables out of order.
+    An execute wrapper that fails if a transaction locks tables out of order.
 
-    Use as an execute wrapper of a connection; `begin` starts the order afresh with each public call.
+    Call `begin()` before each call to the public API.
     """
 
     def __init__(self) -> None:
@@ -84,7 +84,7 @@ class LockGuard:
         self.seen: list[str] = []
 
     def begin(self) -> None:
-        """Start afresh."""
+        """Forget the locks seen so far."""
         self.held = []
 
     def __call__(self, execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:

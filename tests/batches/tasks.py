@@ -1,4 +1,4 @@
-"""Members and callbacks of batches."""
+"""Tasks that the batch tests use as member jobs and callbacks."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def adds_another_in_its_transaction() -> None:
 
 
 def called() -> dict[str, int]:
-    """Return {event: how often its callback was enqueued, wherever it is now}."""
+    """Return how many times each batch callback was enqueued, counting ready, delayed and archived jobs."""
     names = {FINISH: "finish", SUCCESS: "success", FAILURE: "failure"}
     found = dict.fromkeys(names.values(), 0)
     for model in (Message, Delayed, Archived):

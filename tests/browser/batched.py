@@ -1,4 +1,4 @@
-"""A shop that works in batches: one that is on its way, one that ended well, one that did not, and some more."""
+"""Sample batches for the browser tests, including a running, a successful and a failed one."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class Batches:
 
 
 def some_batches() -> Batches:
-    """Return batches with members in each place."""
+    """Create batches with member jobs in each state."""
     worker = rows.a_worker(running=2)
     properties = json.dumps({"file": "orders-2026-11-30.csv", "requested_by": "anna", "rows": 240})
     for day in range(20, 29):
@@ -78,7 +78,7 @@ def some_batches() -> Batches:
 
 
 def _dead(batch: Batch, number: int) -> DeadLetter:
-    """Give a batch so many dead letters and return the last."""
+    """Create `number` dead letters in a batch and return the last one."""
     for nth in range(number):
         letter = rows.a_dead_letter(queue="imports", batch_id=batch.pk, died_at=now() - timedelta(minutes=nth))
     return letter

@@ -1,8 +1,8 @@
 """
-A real Chromium, driven by Playwright; without one these tests are skipped, visibly.
+Fixtures that drive Chromium with Playwright. The tests are skipped if Chromium is not installed.
 
-    CHROMIUM                  the browser to use, if it is not on PATH
-    PGBUS_SCREENSHOTS         folder to keep a picture of each page in
+    CHROMIUM            The browser to use, if it is not on PATH.
+    PGBUS_SCREENSHOTS   A directory in which to save a screenshot of each page.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ FLAGS = [
     "--disable-dev-shm-usage",
     "--no-first-run",
     "--disable-background-networking",
-    # axe is loaded anew into each page and runs once: optimizing it and growing the heap by steps cost more than they save.
+    # axe runs only once per page, so JIT optimization and gradual heap growth cost more than they save.
     "--js-flags=--no-turbofan --no-maglev --min-semi-space-size=64 --single-threaded-gc",
 ]
-# The shell is the same engine without tabs and toolbars, which the whole browser keeps up even when it is headless.
+# Prefer the headless shell: it has the same engine, without the overhead of the browser's tabs and toolbars.
 PROGRAMS = ("chromium-headless-shell", "chromium", "google-chrome")
 
 
@@ -47,7 +47,7 @@ def chromium() -> str | None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark these tests, and run them last: from the first one on, Playwright has a loop running in this thread."""
+    """Mark the browser tests and run them last, because Playwright leaves an event loop running in this thread."""
     ours = [item for item in items if HERE in item.path.parents]
     items[:] = [item for item in items if HERE not in item.path.parents] + ours
     for item in ours:
@@ -58,7 +58,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session", autouse=True)
 def _queries_beside_a_loop() -> None:
-    """Let Django query in a thread that has a loop, until the databases of the tests are gone."""
+    """Allow ORM queries in the thread that runs Playwright's event loop, including during database teardown."""
     os.environ["DJANGO_ALLOW_ASYNC_UNSAFE"] = "true"
 
 
@@ -81,7 +81,7 @@ def browser_context_args(browser_context_args: dict[str, Any]) -> dict[str, Any]
 
 @pytest.fixture
 def complaints(page: Any) -> Iterator[list[str]]:
-    """What the browser complains about, CSP included; a test that ends with one fails."""
+    """Collect the browser's console errors, including CSP violations. The test fails if any remain at its end."""
     heard: list[str] = []
 
     def hear(message: Any) -> None:
@@ -96,7 +96,7 @@ def complaints(page: Any) -> Iterator[list[str]]:
 
 @pytest.fixture
 def strict(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let every page come with the strictest policy, whatever this Django can do itself."""
+    """Add a strict Content-Security-Policy header to every response, on any Django version."""
     plain = WSGIHandler.get_response
 
     def get_response(self: WSGIHandler, request: Any) -> Any:
@@ -104,7 +104,7 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
         response["Content-Security-Policy"] = POLICY
         return response
 
-    # In the server: a route of Playwright's turns off the browser's cache, and holds up each request for a static file.
+    # Patch the server, because a Playwright route would disable the browser cache and delay static files.
     monkeypatch.setattr(WSGIHandler, "get_response", get_response)
 
 
@@ -118,7 +118,7 @@ def gate(live_server: Any) -> Gate:
 
 @pytest.fixture
 def opened(page: Any, live_server: Any, gate: Gate, admin_client: Any, complaints: list[str]) -> Iterator[Any]:
-    """A page with a superuser logged in; `opened(path, scheme)` goes there."""
+    """Log in as a superuser and return a function, `opened(path, scheme)`, that opens a page."""
     cookie = admin_client.cookies["sessionid"].value
     page.context.add_cookies([{"name": "sessionid", "value": cookie, "url": live_server.url}])
 
@@ -154,7 +154,7 @@ def shop(admin_user: Any) -> Shop:
 
 @pytest.fixture
 def locked_shop(admin_user: Any) -> Iterator[LockedShop]:
-    """A shop in which somebody holds the row of a semaphore."""
+    """Create the sample locks, while another session holds a row lock on one semaphore."""
     shop = a_locked_shop()
     with sessions() as other:
         other.sql("SET application_name = 'shop-web'")

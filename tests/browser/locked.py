@@ -1,4 +1,4 @@
-"""A shop whose tasks are unique and limited: three keys in each state, to look at."""
+"""Sample uniqueness keys and concurrency slots for the browser tests, with three keys in each state."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A shop that has run something for a week: counts of runs of several tasks, in waves."""
+"""A week of sample run statistics for the browser tests, with varying load."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from django_pgbus.insights.histogram import BUCKETS, bucket
 from django_pgbus.models import RunCount
 from tests.admin.rows import HANDLER
 
-TASKS = [  # path, queue, runs a minute, seconds of most runs and of the slow ones, share that fails
+TASKS = [  # (path, queue, runs per minute, typical seconds, slow seconds, failure rate)
     ("shop.tasks.orders.import_order", "imports", 42, 0.4, 3.2, 0.012),
     ("shop.tasks.mail.send_receipt", "mail_receipts", 61, 0.12, 0.9, 0.004),
     ("shop.tasks.catalogue.index_prices_of_every_region", "default", 6, 7.0, 44.0, 0.0),
@@ -21,7 +21,7 @@ TASKS = [  # path, queue, runs a minute, seconds of most runs and of the slow on
 
 
 def a_week_of_runs(minutes: int = 60) -> None:
-    """Count what ran in each of the last minutes, and by hour in the week before."""
+    """Create per-minute statistics for the recent past and hourly statistics for the week before."""
     now = timezone.now().replace(second=0, microsecond=0)
     found = [
         _count(number, now - timedelta(minutes=minute), "minute", 1.0, nth)

@@ -1,6 +1,4 @@
-"""
-The pictures of the docs: `pytest tests/browser/pictures.py` takes them anew, into docs/images. No test: nothing is asserted.
-"""
+"""Screenshots for the docs. Run `pytest tests/browser/pictures.py` to regenerate them in docs/images."""
 
 from __future__ import annotations
 
@@ -107,7 +105,7 @@ def test_take(name: str, admin_user: Any, opened: Any, page: Any) -> None:
 
 
 def _without_what_only_tests_want() -> None:
-    """Take out names that are there to be escaped."""
+    """Delete the sample rows that exist only to test HTML escaping."""
     Message.objects.filter(queue__contains="<").delete()
     for model in (BlockedExecution, Semaphore, Slot):
         model._default_manager.filter(key=ODD).delete()

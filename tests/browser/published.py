@@ -1,4 +1,4 @@
-"""A shop that publishes: copies of events in every state, claims, subscriptions, and topics that nobody handles."""
+"""Sample event data for the browser tests: deliveries in each state, claims, subscriptions and unhandled topics."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def _processed(worker: Any) -> None:
 
 
 def _id(seconds_ago: int) -> uuid.UUID:
-    """Return an id that tells the time, as `publish` makes them."""
+    """Return a time-ordered UUID like those that `publish()` generates."""
     milliseconds = int((now() - timedelta(seconds=seconds_ago)).timestamp() * 1000)
     return uuid.UUID(int=milliseconds << 80 | 0x7 << 76 | 0b10 << 62 | uuid.uuid4().int >> 68)
 

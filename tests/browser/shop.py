@@ -1,4 +1,4 @@
-"""A busy shop's queues, to look at."""
+"""Sample jobs and queues for the browser tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A shop with streams: groups that work, lag, wait, refuse and fail, and a log that is kept for one of them."""
+"""Sample streams for the browser tests, with healthy, lagging, waiting, halted and failing consumer groups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pages of the documentation, and what stands in them."""
+"""Find the documentation's pages and extract their code blocks."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
 PAGES = sorted(path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md") if "_build" not in path.parts)
 
-# A comment above a block says what a test does with it: <!-- run -->, <!-- file: mysite/tasks.py -->
+# A comment above a code block selects how it is tested: <!-- run -->, <!-- file: mysite/tasks.py -->
 BLOCK = re.compile(
     r"^(?:<!-- (?P<mark>[^\n]*) -->\n+)?```(?P<language>\w*)[^\n]*\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )

@@ -1,4 +1,4 @@
-"""Handlers for the tests of this folder, and ways to run what was published without a worker."""
+"""Handlers for the event tests, and helpers that deliver published events without a worker."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.tasks.policy import Policy
 from tests.line import claim
 
-# What the handlers were given, in order: emptied by whoever looks.
+# The events that the handlers received, in order. Tests that read this list must clear it.
 seen: list[Any] = []
 
 
@@ -41,7 +41,7 @@ async def anote(event: Event) -> None:
 
 @subscribe("examples.class")
 class Notes:
-    """A class, made anew for each event."""
+    """A class-based handler, which is instantiated for each event."""
 
     def __init__(self) -> None:
         self.before: list[Event] = []
@@ -74,7 +74,7 @@ def ends(event: Event) -> None:
 
 
 def by_attempt(exception: BaseException, event: Event) -> float | timedelta | None:
-    """Wait for seven seconds, then for a minute, then give up."""
+    """A backoff function that retries after 7.5 seconds, then after a minute, and then gives up."""
     seen.append((type(exception).__name__, event.attempt))
     return {1: 7.5, 2: timedelta(minutes=1)}.get(event.attempt)
 
@@ -114,7 +114,7 @@ def tells_secrets(event: Event) -> None:
 
 
 def shouting(function: Any) -> Any:
-    """A decorator as people write them, which knows nothing of coroutines."""
+    """A typical user-written decorator that does not support coroutine functions."""
 
     @functools.wraps(function)
     def call(event: Event) -> Any:
@@ -144,7 +144,7 @@ async def never_awaited(event: Event) -> None:
 
 @pytest.fixture
 def nobody_subscribed(db: None) -> None:
-    """Let there be no subscription but those of the test: `migrate` writes those of the example."""
+    """Delete all subscriptions, including those that `migrate` created for the example project."""
     Subscription.objects.all().delete()
     seen.clear()
 
@@ -157,13 +157,13 @@ def path_of(target: Any) -> str:
 
 
 def declare() -> None:
-    """Write the subscriptions of this module alone, and forget what was seen."""
+    """Save the subscriptions of this module's handlers only, and clear `seen`."""
     subscriptions.declare(handlers[path] for path in PATHS)
     seen.clear()
 
 
 def a_handler(path: str, *patterns: str, **more: Any) -> Handler:
-    """Return a handler as `subscribe` would declare it, of any path."""
+    """Build a handler declaration like `subscribe` does, for an arbitrary import path."""
     declared: dict[str, Any] = {
         "queue": "@events",
         "priority": 0,
@@ -175,7 +175,7 @@ def a_handler(path: str, *patterns: str, **more: Any) -> Handler:
 
 
 def many_handlers(number: int, *patterns: str, **more: Any) -> list[str]:
-    """Subscribe so many handlers to the same patterns and return their paths."""
+    """Subscribe `number` handlers to the same patterns and return their paths."""
     paths = [f"nowhere.handler_{n:05}" for n in range(number)]
     subscriptions.declare(a_handler(path, *patterns, **more) for path in paths)
     return paths
@@ -185,12 +185,12 @@ def many_handlers(number: int, *patterns: str, **more: Any) -> list[str]:
 
 
 def take(*levels: Level) -> list[Delivery]:
-    """Claim the copies of events that wait."""
+    """Claim the ready event deliveries."""
     return claim(levels=levels or (Level("@events", 0), Level("@events", 0, True), Level("@slow", 7)))
 
 
 def run(delivery: Delivery) -> Outcome:
-    """Run a delivery by the executor of the workers, and store what it came to."""
+    """Run a delivery with the worker's executor and store its outcome."""
     executor = Executor(worker="w", watch=Watch())
     outcome: Any = executor.prepare(delivery)
     if isinstance(outcome, Run):
@@ -207,7 +207,7 @@ def run(delivery: Delivery) -> Outcome:
 
 
 def run_all() -> list[Outcome]:
-    """Run what waits, and what that publishes, until nothing does."""
+    """Run event deliveries until none are left, including those that the handlers publish."""
     ended: list[Outcome] = []
     while deliveries := take():
         ended += [run(delivery) for delivery in lifecycle.pick_up(deliveries).taken]

@@ -1,4 +1,4 @@
-"""Rows of runs that were counted, and what they add up to."""
+"""Helpers that create and sum rows of run statistics."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ NUMBERS = ("succeeded", "failed", "dead", "snoozed", "superseded", "handed_back"
 SUMS = ", ".join(
     [
         *(f"sum({name})::bigint" for name in NUMBERS),
-        # What is added up in another order may differ in the last digit of a float, but not in the sixth.
+        # Round to six digits, because floating-point sums depend on the order of addition.
         "round(sum(run_seconds)::numeric, 6)",
         "round(sum(wait_seconds)::numeric, 6)",
         "max(longest)",
@@ -34,7 +34,7 @@ def a_row(
     number: int = 1,
     **numbers: int,
 ) -> None:
-    """Write a row as it was counted `ago`; `number` runs, which succeeded unless `numbers` say otherwise."""
+    """Create a statistics row dated `ago`, with `number` successful runs or with the counts in `numbers`."""
     counts = {**dict.fromkeys(NUMBERS, 0), **(numbers or {"succeeded": number})}
     runs, waits = [0] * BUCKETS, [0] * BUCKETS
     runs[bucket(run)] = waits[bucket(wait)] = number
@@ -71,7 +71,7 @@ def a_delivery(task: str = "t", queue: str = "default", waited: float | None = 0
 
 
 def write(*tasks: str, verdict: Verdict = Verdict.SUCCEEDED, ran_for: float = 0.02) -> int:
-    """Count a run of each of these tasks, as a worker process would, and write it."""
+    """Record one run of each task, as a worker would, and write the statistics to the database."""
     tally = Tally()
     for task in tasks:
         tally.add(a_delivery(task), verdict, ran_for)
@@ -79,12 +79,12 @@ def write(*tasks: str, verdict: Verdict = Verdict.SUCCEEDED, ran_for: float = 0.
 
 
 def in_spans() -> dict[Any, Any]:
-    """Return what all rows but the totals add up to, by queue, task and whether it is of events."""
+    """Sum all rows except the lifetime totals, grouped by queue, task and whether the task is an event handler."""
     return _sums("resolution <> 'total'")
 
 
 def in_totals() -> dict[Any, Any]:
-    """Return what the totals and what is not in them yet add up to."""
+    """Sum the lifetime totals and the raw rows that have not yet been added to them."""
     return _sums("resolution IN ('total', 'raw')")
 
 

@@ -1,4 +1,4 @@
-"""Who asks: a monitor with the token, and people with permissions."""
+"""Fixtures for the monitoring tests: a client with the metrics token, and users with permissions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.observability.reading import TOKEN
 
 @pytest.fixture
 def monitor(settings: Any) -> Client:
-    """A client that knows the token."""
+    """Return a client that sends the metrics token."""
     settings.PGBUS = {"METRICS_TOKEN": TOKEN}
     return Client(headers={"Authorization": f"Bearer {TOKEN}"})
 

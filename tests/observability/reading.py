@@ -1,4 +1,4 @@
-"""A scrape, as tests ask it."""
+"""Helpers for reading metrics in tests."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ TOKEN = "s3cret of the monitor"
 
 
 class Scraped:
-    """Families by name, and samples by their labels."""
+    """The result of a metrics scrape, indexed by metric name and labels."""
 
     def __init__(self, families: Iterable[Family] | None = None) -> None:
         self.families = {one.metric.name: one for one in (scrape() if families is None else families)}

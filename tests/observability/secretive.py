@@ -1,4 +1,4 @@
-"""Tasks, handlers and consumers that are given a secret, and say it wherever they can."""
+"""Tasks, handlers and consumers that receive a secret and try to leak it, to test masking."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.streams.consumers import consume
 
-CORE: Final = "core-of-it-0815"  # what no escaping changes
+CORE: Final = "core-of-it-0815"  # The part of the secret that escaping leaves unchanged.
 SECRET: Final = f"\"'{CORE}<b>\n"
 NESTED: Final = {"deep": [[SECRET], {"er": {SECRET: SECRET}}]}
 SENSITIVE: Final = ("token", "cards")
@@ -18,7 +18,7 @@ LATER: Final = 3600.0
 
 
 class Refused(Exception):
-    """Quotes what it refuses, as a text and as a part of itself."""
+    """An exception that includes its arguments in both its message and a note."""
 
     def __init__(self, *refused: Any) -> None:
         super().__init__(*refused)
@@ -26,7 +26,7 @@ class Refused(Exception):
 
 
 def quote(*told: Any) -> None:
-    """Raise what holds the secret in its message, its notes, its cause and its context."""
+    """Raise an exception with the secret in its message, notes, cause and context."""
     try:
         try:
             raise Refused(*told)
@@ -94,10 +94,10 @@ def follows_again(entry: Any) -> None:
 
 
 HANDLERS: Final = {path: handlers[path] for path in (f"{__name__}.hears", f"{__name__}.hears_again")}
-for _path, _handler in HANDLERS.items():  # no other test's events come here
+for _path, _handler in HANDLERS.items():  # Keep other tests' events away from these handlers.
     handlers[_path] = replace(_handler, patterns=())
 
 
 def declare() -> None:
-    """Write the subscriptions of this module alone."""
+    """Save the subscriptions of this module's handlers only."""
     subscriptions.declare(HANDLERS.values())

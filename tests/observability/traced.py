@@ -1,4 +1,4 @@
-"""Tasks and handlers whose runs are traced, and what they saw of their trace."""
+"""Tasks and handlers for the tracing tests. They record the span in which they ran."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ seen: list[Any] = []
 
 
 def look(name: str) -> None:
-    """Note the span that is current here, as (name, id)."""
+    """Append (name, current span id) to `seen`."""
     seen.append((name, trace.get_current_span().get_span_context().span_id))
 
 
@@ -89,5 +89,5 @@ def who() -> None:
 
 
 def declare() -> None:
-    """Write the subscriptions of this module alone."""
+    """Save the subscriptions of this module's handlers only."""
     subscriptions.declare([handlers[f"{__name__}.ship"]])

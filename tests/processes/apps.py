@@ -1,4 +1,4 @@
-"""Makes a worker's long times short, where a test asks for it: there is no setting for them."""
+"""An app config that lets a test shorten worker intervals for which there is no setting."""
 
 from __future__ import annotations
 
@@ -16,6 +16,6 @@ class ProcessesConfig(AppConfig):
 
             timeouts.HARD_MARGIN = settings.HARD_MARGIN
         if getattr(settings, "SWEEP_EVERY", None) is not None:
-            from django_pgbus.worker.loops import sweeps  # before the dispatcher takes them over
+            from django_pgbus.worker.loops import sweeps  # Patch before the dispatcher reads the sweeps.
 
             sweeps.SWEEPS = tuple(sweep._replace(interval=settings.SWEEP_EVERY) for sweep in sweeps.SWEEPS)

@@ -1,4 +1,4 @@
-"""Workers on the test's own database, which is emptied after each test."""
+"""Fixtures that start real workers on the test database, which is emptied after each test."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ def runworker(
     transactional_db: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Callable[..., RunWorker]]:
     """
-    Start `manage.py runworker` with these options on the test's database.
+    Return a function that starts `manage.py runworker` on the test database with the given options.
 
-    `pgbus` and `settings` are settings of it, `database_more` is added to its DATABASES, `hard_margin` and
-    `sweep_every` are seconds.
+    `pgbus` and `settings` override the worker's settings, and `database_more` extends its DATABASES entry.
+    `hard_margin` and `sweep_every` are in seconds.
     """
-    monkeypatch.setattr(wake, "_sent", wake._Sent())  # this process has announced nothing yet
+    monkeypatch.setattr(wake, "_sent", wake._Sent())  # Forget notifications sent by earlier tests.
     prepare_runs()
     with started(tmp_path, connection.settings_dict) as start:
         yield start
@@ -33,7 +33,7 @@ def runworker(
 
 @pytest.fixture
 def server(django_db_blocker: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
-    """Let the database be a server of the test's own."""
+    """Use a dedicated PostgreSQL server for this test."""
     try:
         find_binaries()
     except EmbeddedPostgresError as error:
@@ -45,6 +45,6 @@ def server(django_db_blocker: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[
 
 @pytest.fixture
 def runworker_there(server: Server, tmp_path: Path) -> Iterator[Callable[..., RunWorker]]:
-    """Start `manage.py runworker` on that server."""
+    """Return a function that starts `manage.py runworker` on the test's dedicated server."""
     with started(tmp_path, server.settings) as start:
         yield start

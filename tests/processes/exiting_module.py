@@ -1,4 +1,4 @@
-"""A module of tasks whose import ends in an exit."""
+"""A tasks module that exits the process when it is imported."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""A PostgreSQL of a test's own, to be stopped and started under the workers."""
+"""A dedicated PostgreSQL server that a test can stop and start while workers are running."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from django_pgbus.embedded import EmbeddedPostgres
 from tests.processes.harness import prepare_runs
 from tests.settings import place_for_a_run
 
-# A kill of its processes must lose nothing: what was committed is in the hands of the system at least.
+# With synchronous_commit on, commits reach the operating system and so survive a kill of the server.
 SETTINGS = {"fsync": "off", "synchronous_commit": "on", "full_page_writes": "on"}
 
 
 class Server:
-    """The server, and how workers reach it."""
+    """A dedicated server and the database settings that workers use to connect to it."""
 
     def __init__(self, place: Path | None = None, options: Mapping[str, str] = SETTINGS) -> None:
         folder = (place or place_for_a_run()) / f"pgbus-away-{secrets.token_hex(4)}"
@@ -38,7 +38,7 @@ class Server:
         self.postgres.stop(mode)
 
     def start(self) -> float:
-        """Start it again; return the monotonic time from which it answers."""
+        """Restart the server and return the monotonic time at which it accepted a connection."""
         self.postgres.start(**self.options)
         with psycopg.connect(**self.postgres.dsn):
             return time.monotonic()
@@ -46,7 +46,7 @@ class Server:
 
 @contextlib.contextmanager
 def own_server(place: Path | None = None, options: Mapping[str, str] = SETTINGS) -> Iterator[Server]:
-    """Let `default` be a server of its own for the length of a block; raises EmbeddedPostgresError."""
+    """Point the `default` alias at a dedicated server inside the block. May raise EmbeddedPostgresError."""
     before = connections["default"]
     server = Server(place, options)
     wrapper = load_backend(server.settings["ENGINE"]).DatabaseWrapper(server.settings, "default")

@@ -1,4 +1,4 @@
-"""The settings of the workers that these tests start: those of the suite, with the values that a test names."""
+"""Settings for the workers that these tests start: the suite's settings plus the test's overrides."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ INSTALLED_APPS = WORKER_APPS
 ROOT_URLCONF = None
 DATABASES = {**DATABASES, "default": _said["database"]} if "database" in _said else DATABASES  # noqa: F405
 PGBUS = _said.get("pgbus", {})
-if os.environ.get("PGBUS_TEST_LISTEN") == "direct":  # through a pooler, and past it
+if os.environ.get("PGBUS_TEST_LISTEN") == "direct":  # Listen on a connection that bypasses the pooler.
     DATABASES["direct"]["NAME"] = DATABASES["default"]["NAME"]
     PGBUS = {"LISTEN_DATABASE": "direct", **PGBUS}
 TIME_ZONE = "Europe/Madrid"
 LANGUAGE_CODE = "en"
 globals().update(_said.get("settings", {}))
 
-# What no setting says, changed when the apps are ready (apps.py).
+# Internal intervals that apps.py patches at startup.
 HARD_MARGIN = _said.get("hard_margin")
 SWEEP_EVERY = _said.get("sweep_every")

@@ -1,4 +1,4 @@
-"""A task that returns the slot of its job."""
+"""A task that returns the schedule slot that its job was enqueued for."""
 
 from django_pgbus import current_slot, task
 

@@ -1,4 +1,4 @@
-"""What the workers run. Most of it writes down when it began and ended, by the database's clock."""
+"""Tasks for real workers. Most record their start and end in a table, using the database's clock."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def at_once(exception: BaseException, result: Any) -> float:
 
 
 def record(name: str, event: str) -> None:
-    """Write it down, committed before this returns."""
+    """Insert an event into `process_test_runs`. Outside a transaction, it is committed immediately."""
     with connection.cursor() as cursor:
         cursor.execute(INSERT, [name, event, os.getpid(), threading.current_thread().name])
 
@@ -64,7 +64,7 @@ async def anothing() -> None:
 
 @task
 def naps(name: str, seconds: float) -> None:
-    """Sleep, and write down the end only: one statement for many short jobs."""
+    """Sleep and record only the end, so that each short job costs one statement."""
     time.sleep(seconds)
     record(name, "ran")
 
@@ -86,16 +86,16 @@ async def areads(name: str) -> None:
 
 @task(takes_context=True, backoff=at_once)
 def holds(context: Any, name: str, seconds: float, later: float = 0.0) -> None:
-    """Run for `seconds`, in an attempt after the first for `later`."""
+    """Sleep for `seconds` on the first attempt, and for `later` on any other."""
     record(name, "began")
     time.sleep(seconds if context.attempt == 1 else later)
-    connections.close_all()  # it may have been lost meanwhile
+    connections.close_all()  # The connection may have been lost during the sleep.
     record(name, "ended")
 
 
 @task
 def ticks(name: str, seconds: float) -> None:
-    """Show signs of life all the time, whoever asks to stop."""
+    """Record an event every 20 ms for `seconds`, ignoring shutdown requests."""
     record(name, "began")
     end = time.monotonic() + seconds
     while time.monotonic() < end:
@@ -107,7 +107,7 @@ def ticks(name: str, seconds: float) -> None:
 @limits_concurrency(to=1, key=lambda name, seconds: name, duration=1)
 @task(backoff=at_once)
 def holds_alone(name: str, seconds: float) -> int:
-    """Run for `seconds`; one at a time per name. Returns the process it ran in."""
+    """Sleep for `seconds` and return the worker's pid. Only one job per name runs at a time."""
     record(name, "began")
     time.sleep(seconds)
     connections.close_all()
@@ -185,7 +185,7 @@ async def blocks_the_event_loop(name: str) -> None:
 
 @task(transactional=True, takes_context=True, backoff=at_once)
 def has_one_effect(context: Any, seconds: float) -> None:
-    """Leave one row, whatever happens."""
+    """Insert one row. Every seventh job fails on its first attempt, after the insert."""
     record(context.task_result.id, "effect")
     time.sleep(seconds)
     if context.attempt == 1 and int(context.task_result.id) % 7 == 0:
@@ -203,7 +203,7 @@ def leaves(name: str, code: int) -> None:
 
 @task(takes_context=True)
 def forks_and_leaves(context: Any, name: str, seconds: float) -> None:
-    """End with the process, once, while a copy of it lives on."""
+    """On the first run, fork and then exit the worker process while the forked child keeps running."""
     if value_of(name, "began"):
         return
     record(name, "began")
@@ -313,7 +313,7 @@ async def achanges_everything_else() -> None:
 
 @task
 def counts_logged_queries() -> int:
-    """Return how many statements all connections of this process remember."""
+    """Return the total length of the query logs of this process's connections."""
     return sum(len(thing.queries_log) for thing in gc.get_objects() if isinstance(thing, BaseDatabaseWrapper))
 
 
@@ -327,7 +327,7 @@ def names_the_pool() -> list[int]:
 
 @task
 def grows(megabytes: int) -> None:
-    """Use memory that is never given back."""
+    """Allocate memory and never release it."""
     held.append(bytearray(os.urandom(1 << 20) * megabytes))
 
 
@@ -336,7 +336,7 @@ held: list[bytearray] = []
 
 @task
 def enqueues_by_sql(left: int) -> None:
-    """Put the next one into the line as psql would: nobody is woken."""
+    """Enqueue the next job with a plain INSERT, which sends no notification."""
     record("chain", "ran")
     if left:
         with connection.cursor() as cursor:
@@ -357,7 +357,7 @@ def stops_at_the_second_attempt(context: Any, name: str) -> None:
 
 @task
 def waits_for_all(number: int) -> None:
-    """Run until as many have begun, so that they end at the same instant."""
+    """Wait until the given number of jobs have started, so that they all finish at the same time."""
     record("all", "began")
     deadline = time.monotonic() + 20
     with connection.cursor() as cursor:

@@ -9,7 +9,7 @@ from django_pgbus import task
 from tests.sessions import execute
 
 calls: list[Any] = []
-on_call: list[Callable[[int], None]] = []  # done by each call after its effect, with the number of the call
+on_call: list[Callable[[int], None]] = []  # Each job calls these with its call number, after its write.
 
 
 @task(transactional=True, max_attempts=3, backoff=lambda exception, result: 0)

@@ -1,4 +1,4 @@
-"""Streams for tests, declared for one test only, and what one looks at in their logs."""
+"""Helpers that create streams for a single test and inspect their tables."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.sessions import execute
 
 @pytest.fixture
 def declared(db: None) -> Iterator[dict[str, stream.Declared]]:
-    """Let no stream be declared, or be there, but what the test declares."""
+    """Remove all existing streams and declarations, so that only those of the test exist."""
     before = dict(stream.streams)
     stream.streams.clear()
     StreamLog.objects.all().delete()
@@ -27,19 +27,19 @@ def declared(db: None) -> Iterator[dict[str, stream.Declared]]:
 
 
 def made(name: str = "ledger", **options: Any) -> Stream:
-    """Return a stream that is there."""
+    """Create a stream in the database and return it."""
     found = Stream(name, **options)
     found.ensure()
     return found
 
 
 def numbers(log: Stream) -> list[int]:
-    """Return which partitions are attached."""
+    """Return the numbers of the stream's attached partitions."""
     return [found.number for found in partitions.attached(log.id())]
 
 
 def tables(log: Stream | None = None) -> list[str]:
-    """Return the tables of a log, or of all."""
+    """Return the table names of one stream, or of all streams."""
     of = r"\d+" if log is None else str(log.id())
     return [
         name
@@ -55,7 +55,7 @@ def payloads(log: Stream, after: int = 0) -> list[Any]:
 
 
 def age(log: Stream, seconds: float, upto: int = 1 << 40) -> None:
-    """Let entries look as if they had been appended so long before."""
+    """Move the timestamps of the entries up to position `upto` back by `seconds`."""
     execute(
         f"UPDATE pgbus_stream_{log.id()} SET appended_at = appended_at - make_interval(secs => %s) WHERE position <= %s",
         [seconds, upto],
@@ -63,7 +63,7 @@ def age(log: Stream, seconds: float, upto: int = 1 << 40) -> None:
 
 
 def group(log: Stream, name: str = "readers", committed: int | None = 0) -> ConsumerGroup:
-    """Make a group; with a cursor, unless `committed` is None."""
+    """Create a consumer group. It gets a cursor unless `committed` is None."""
     row = ConsumerGroup.objects.create(stream=StreamLog.objects.get(name=log.name), name=name, handler="h")
     if committed is not None:
         Cursor.objects.create(group=row, claimed=committed, committed=committed, fence=1, epoch="e")

@@ -1,4 +1,4 @@
-"""Producers whose transactions end in the order that a test decides."""
+"""Helpers for stream tests that control the order in which producers' transactions end."""
 
 from __future__ import annotations
 
@@ -24,29 +24,29 @@ TRIES = 20
 
 
 def append(stream: Stream | str, number: int = 1) -> int:
-    """Append by plain SQL, without a savepoint, and return the last position; to a partition, if it is named."""
+    """Append with plain SQL and no savepoint, and return the last position. `stream` may be a partition's name."""
     table = stream if isinstance(stream, str) else log_table(stream.id())
     rows = execute(f"INSERT INTO {table} (payload) SELECT '{{}}' FROM generate_series(1, {number}) RETURNING position")
     return int(rows[-1][0])
 
 
 def append_in_vain(stream: Stream, number: int = 1) -> None:
-    """Take positions that stay empty, as those of a transaction do that is rolled back."""
+    """Leave a gap of `number` positions in the stream, as a rolled-back append does."""
     execute(f"SELECT nextval('{log_table(stream.id())}_position') FROM generate_series(1, {number})")
 
 
 def take_id() -> int:
-    """Take the transaction id of this transaction and return it."""
+    """Assign a transaction id to the current transaction and return it."""
     return int(execute("SELECT pg_current_xact_id()::text")[0][0])
 
 
 def xmax() -> int:
-    """Return one above the last transaction that has completed."""
+    """Return the snapshot's xmax: one more than the highest completed transaction id."""
     return int(execute("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")[0][0])
 
 
 def undisturbed(id: int, own: int = 1) -> bool:
-    """Return whether only the test's `own` transactions have taken an id since `id`. Takes one itself."""
+    """Return whether at most `own` transaction ids were assigned since `id`. This call also uses an id."""
     return take_id() <= id + own + 1
 
 
@@ -56,7 +56,7 @@ def log_of(stream: Stream) -> list[int]:
 
 
 def cursor(stream: str = "ledger", group: str = "totals") -> Any:
-    """Return (claimed, committed, settled_head, pending_head, whether an id is stored with it)."""
+    """Return (claimed, committed, settled_head, pending_head, whether pending_xid is set) for a group."""
     ((*found,),) = execute(
         "SELECT claimed, committed, settled_head, pending_head, pending_xid IS NOT NULL FROM pgbus_stream_cursors"
         " WHERE group_id = (SELECT groups.id FROM pgbus_stream_groups AS groups JOIN pgbus_streams AS streams"
@@ -68,10 +68,11 @@ def cursor(stream: str = "ledger", group: str = "totals") -> Any:
 
 def two_producers(older: Session, newer: Session, **group: Any) -> tuple[Stream, int]:
     """
-    Return a stream in which the newer transaction holds position 1 and runs, and the older one has committed 2; and its id.
+    Set up a stream where a newer, open transaction holds position 1 and an older one has committed position 2.
 
-    It shows something only while the newer one is at or above `xmax`: any other transaction of the cluster that completes
-    meanwhile, autovacuum's too, would hide what a snapshot's `xmax` fails to tell. Then it is done again.
+    Return the stream and the newer transaction's id. The scenario needs that id to be at or above the snapshot's
+    `xmax`. Any other transaction that completes in the meantime, even autovacuum's, breaks this, so the setup is
+    retried.
     """
     for _ in range(TRIES):
         stream = a_stream(f"ledger{len(streams)}")
@@ -90,22 +91,22 @@ def two_producers(older: Session, newer: Session, **group: Any) -> tuple[Stream,
 
 
 def polls(claimer: Claimer, times: int = 3) -> list[int]:
-    """Return what so many polls deliver: one makes an observation, the next proves it."""
+    """Poll `times` times and return the claimed positions. Passing a gap takes two polls: observe, then confirm."""
     return [position for _ in range(times) for position in claimer.poll()]
 
 
 def polls_by_new_workers(stream: str = "ledger", times: int = 3) -> list[int]:
-    """Return the same, each poll by a worker that has just begun."""
+    """Like `polls()`, but use a newly started worker for each poll."""
     return [position for _ in range(times) for position in Claimer(stream).poll()]
 
 
 def lapse_ranges() -> None:
-    """Let everybody have been silent for long."""
+    """Make all range leases expire one second ago."""
     execute("UPDATE pgbus_stream_leases SET until = statement_timestamp() - interval '1 second'")
 
 
 class Followed:
-    """A follower of one group, which does a round when it is told to; what was handled stands in `handled`."""
+    """A stream loop for one consumer group that the test advances one iteration at a time."""
 
     def __init__(self, session: Session, follower: StreamLoop) -> None:
         self.session, self.follower = session, follower
@@ -115,13 +116,13 @@ class Followed:
         return self.follower._runners[0]
 
     def steps(self, times: int = 1) -> None:
-        """Do so many rounds, each of which looks around."""
+        """Run `times` iterations of the loop, each with a fresh probe."""
         for _ in range(times):
             self.follower.catch_up()
             self.session.do(self.follower.step)
 
     def fails(self) -> BaseException:
-        """Do a round that is expected to fail, and what a loop does then."""
+        """Run an iteration that must fail, call the loop's error handler, and return the error."""
         self.follower.catch_up()
         error = self.session.begin(self.follower.step).exception()
         assert error is not None
@@ -129,7 +130,7 @@ class Followed:
         return error
 
     def until_handled(self, upto: int) -> None:
-        """Do rounds until all up to a position is handled and committed."""
+        """Run iterations until all entries up to position `upto` are handled and committed."""
 
         def done() -> bool:
             self.steps()
@@ -141,7 +142,7 @@ class Followed:
 
 @contextmanager
 def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
-    """Yield a follower that somebody steps by hand."""
+    """Yield a stream loop that the test advances manually."""
     with sessions() as session:
         follower = StreamLoop(
             plan=a_plan(poll=60.0, **plan),
@@ -152,7 +153,7 @@ def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
             on_progress=lambda: None,
             on_lease_lost=lambda: None,
         )
-        session.do(connections.close_all)  # it opens one of its own
+        session.do(connections.close_all)  # The loop opens its own connection.
         followed = Followed(session, follower)
         try:
             yield followed

@@ -1,4 +1,4 @@
-"""Tasks of the tests: workers, and what they read back, find them here by path."""
+"""Tasks for the tests, defined at module level so that they can be imported by path."""
 
 from __future__ import annotations
 

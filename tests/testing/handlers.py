@@ -1,4 +1,4 @@
-"""Handlers for the tests of the helpers."""
+"""Event handlers for the tests of `django_pgbus.testing`."""
 
 from __future__ import annotations
 

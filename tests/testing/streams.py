@@ -1,4 +1,4 @@
-"""Consumers for the tests of `consume_stream`; they are there while a test of them runs."""
+"""Consumers for the tests of `consume_stream`. They are declared only while such a test runs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ broken: set[int] = set()  # the numbers of entries that fail
 
 @contextmanager
 def declared() -> Iterator[Stream]:
-    """Declare the groups below, and yield their stream, which is there."""
+    """Declare this module's consumer groups, create their stream and yield it."""
     seen.clear()
     broken.clear()
     with nothing_declared():
@@ -78,7 +78,7 @@ def forgets_to_await(entry: Any) -> Any:
 
 
 def echo(entry: Any) -> None:
-    """Append to the stream that it reads: 2 and 3 after a 1, for ever after a 99."""
+    """Append to the stream being consumed: 1 leads to 2 and then 3, and 99 repeats forever."""
     if entry.payload["n"] < 3 or entry.payload["n"] == 99:
         Stream("helped").append({"n": entry.payload["n"] + (entry.payload["n"] != 99)})
 

@@ -1,4 +1,4 @@
-"""What a spawned process does to a board; imports no models."""
+"""Code that a spawned process runs against the shared table of running jobs. It imports no models."""
 
 from __future__ import annotations
 

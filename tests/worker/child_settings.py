@@ -1,4 +1,4 @@
-"""Settings of children that touch no database: nothing to import, nothing to connect to."""
+"""Minimal settings for child processes that do not use a database."""
 
 SECRET_KEY = "only for tests"
 USE_TZ = True

@@ -1,4 +1,8 @@
-"""What the children of the tests do: each a `main` for the supervisor. The first queue's name is their argument."""
+"""
+Fake worker processes for the supervisor tests.
+
+Each function is a `main` for the supervisor. It receives its argument as the name of the first queue.
+"""
 
 from __future__ import annotations
 
@@ -38,20 +42,20 @@ def _until(demands: Demands, level: ShutdownStage) -> None:
 
 
 def idle(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Drain when asked."""
+    """Wait for a drain request, then exit."""
     _until(_begin(reports), ShutdownStage.DRAIN)
     return 0
 
 
 def busy(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Hold two jobs until told to stop at once, then leave with one of them still running."""
+    """Hold two jobs until an immediate shutdown is requested, then exit with one still running."""
     _until(_begin(reports, *ONE_OF_TWO_RUNS), ShutdownStage.NOW)
     reports.send(("leaving", 64))
     os._exit(64)
 
 
 def busy_for_its_grace(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Hold two jobs for the whole grace, then leave with one of them still running."""
+    """Hold two jobs for the whole grace period, then exit with one still running."""
     _until(_begin(reports, *ONE_OF_TWO_RUNS), ShutdownStage.DRAIN)
     time.sleep(plan.grace)
     reports.send(("leaving", 64))
@@ -59,7 +63,7 @@ def busy_for_its_grace(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UU
 
 
 def deaf(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Hold two jobs and obey nothing."""
+    """Hold two jobs and ignore all shutdown signals."""
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT):
         signal.signal(number, signal.SIG_IGN)
     for message in (*ONE_OF_TWO_RUNS, RUNNING):
@@ -76,20 +80,20 @@ def ends_with(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, repor
 
 
 def returns(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Do a job and leave in order."""
+    """Report one finished job and exit normally."""
     _begin(reports, ("claimed", {None: [(1, 1, False, None)]}), ("started", [1]), ("ended", [1]))
     return int(argument(plan))
 
 
 def declares(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Write down whether to declare, do it if so, and leave in order to be replaced."""
+    """Record `plan.declares`, report the declarations as saved if it is set, and exit to be replaced."""
     _note(plan)
     _begin(reports, *([("declared", True)] if plan.declares else []))
     return 66
 
 
 def dies_once(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Write down whether to declare, and die before it is done, but for the second time."""
+    """Like `declares()`, but crash before reporting on the first start."""
     if _note(plan) == 1:
         os._exit(3)
     _begin(reports, *([("declared", True)] if plan.declares else []))
@@ -97,7 +101,7 @@ def dies_once(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, repor
 
 
 def _note(plan: ProcessPlan) -> int:
-    """Append whether to declare to the file that is the argument; return how many lines it has."""
+    """Append `plan.declares` to the file named by the argument, and return the file's number of lines."""
     with Path(argument(plan)).open("a+") as file:
         file.write(f"{plan.declares}\n")
         file.seek(0)
@@ -105,7 +109,7 @@ def _note(plan: ProcessPlan) -> int:
 
 
 def times_out(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Leave because of a hard timeout."""
+    """Exit as a worker does after a hard timeout."""
     _begin(reports, *ONE_OF_TWO_RUNS, ("timed_out", (1, 2, 7.5)))
     os._exit(65)
 
@@ -122,7 +126,7 @@ def segfaults(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, repor
 
 
 def leaves_a_process(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Start something that outlives this process and keeps its descriptors open, then die."""
+    """Start a subprocess that outlives this process and inherits its file descriptors, then crash."""
     helper = subprocess.Popen(["sleep", "60"], close_fds=False)
     Path(argument(plan)).write_text(str(helper.pid))
     _begin(reports, *ONE_OF_TWO_RUNS)
@@ -130,7 +134,7 @@ def leaves_a_process(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID
 
 
 def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Stop every thread of this process by a C call, then go on."""
+    """Block all threads for four seconds with a C call that holds the GIL, then continue."""
     demands = _begin(reports, ("claimed", {None: [(7, 1, False, None)]}), ("started", [7]))
 
     def a_job_that_calls_c() -> None:
@@ -155,7 +159,7 @@ def holds_the_gil_for_good(
 
 
 def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Run Python in many threads, frame in and frame out, and report nothing of it."""
+    """Run recursive Python code in many threads without reporting to the supervisor."""
     demands = Demands()
     demands.install(supervised=True)
 
@@ -171,7 +175,7 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
         ("claimed", {None: [(7, 1, False, None)]}),
         ("started", [7]),
         RUNNING,
-    ):  # Only now may a test suspend it.
+    ):  # A test may suspend the process only after this.
         reports.send(message)
     _until(demands, ShutdownStage.DRAIN)
     reports.send(("ended", [7]))
@@ -181,19 +185,19 @@ def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports:
 def stays_after_its_supervisor(
     plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str
 ) -> int:
-    """Write down that the supervisor has gone, and that it was noticed."""
+    """Wait for the supervisor to exit, and record in a file that this process noticed."""
     demands = _begin(reports)
     watch_supervisor(lambda: demands.ask(ShutdownStage.DRAIN))
     place = Path(argument(plan))
     place.with_suffix(".pid").write_text(str(os.getpid()))
     _until(demands, ShutdownStage.DRAIN)
-    reports.send(RUNNING)  # Nobody reads it, which must not matter.
+    reports.send(RUNNING)  # The supervisor is gone, but sending must not fail.
     place.write_text("drained")
     return 0
 
 
 def talks_much(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Report 100,000 jobs of which the last is left, then die."""
+    """Report 100,000 jobs, leave the last one unfinished, and crash."""
     demands = _begin(reports)
     batch = 200
     for first in range(0, 100_000, batch):

@@ -1,4 +1,4 @@
-"""What the tests of `pgbus_doctor` look at."""
+"""Fixtures for the tests of `pgbus_doctor`."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from django.db import connection
 
 @pytest.fixture
 def session_options(monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
-    """Return what gives every new session of our alias such options as `-c jit=off`."""
+    """Return a function that sets options such as `-c jit=off` for new connections of the default alias."""
 
     def give(options: str) -> None:
-        connection.ensure_connection()  # ours stays as it is
+        connection.ensure_connection()  # Connect first, so that the test's connection is unaffected.
         monkeypatch.setitem(connection.settings_dict["OPTIONS"], "options", options)
 
     return give

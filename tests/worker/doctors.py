@@ -1,4 +1,4 @@
-"""What the tests of `pgbus_doctor` share: rows it looks at, and what it finds beside what is of the tests' server."""
+"""Helpers for the tests of `pgbus_doctor`: create rows to check, and filter the findings."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.sessions import execute
 from tests.streams.following import nothing_declared
 from tests.tiers import by_depth
 
-# The server of the tests need not survive a crash; what is said of that is tested by name.
+# The test server turns these durability settings off. Separate tests cover the findings about them.
 OF_THE_TESTS = {"fsync", "full_page_writes", "synchronous_commit"}
 
 
@@ -46,7 +46,7 @@ def message(**fields: Any) -> Message:
 
 @pytest.fixture
 def healthy(transactional_db: None) -> Iterator[None]:
-    """A database with one worker and nothing to complain about."""
+    """Set up a database with one worker and no warnings or failures."""
     for (table,) in execute("SELECT relid::regclass FROM pg_stat_user_tables WHERE n_dead_tup > 0"):
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()
@@ -77,7 +77,7 @@ def complaints(subject: str | None = None) -> list[Finding]:
 
 
 def complaint(subject: str, where: str) -> Finding:
-    """Return the only complaint there is about this thing, and be sure that it names what to do."""
+    """Return the only warning or failure about `where`, and assert that it includes a remedy."""
     found = complaints(subject)
     (one,) = [one for one in found if one.where == where] or [None]
     assert one is not None, found

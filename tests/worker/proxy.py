@@ -1,4 +1,4 @@
-"""A proxy in front of the test database that can keep a connection open and pass nothing on."""
+"""A TCP proxy for the test database that can stop forwarding data while keeping a connection open."""
 
 from __future__ import annotations
 

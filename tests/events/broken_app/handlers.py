@@ -1,3 +1,3 @@
-"""Ends the process of whoever imports it."""
+"""A handlers module that exits the process when it is imported."""
 
 raise SystemExit("no handlers today")

@@ -1,4 +1,4 @@
-"""Tasks, handlers and consumers that carry secrets; some of it is declared as sensitive."""
+"""Tasks, handlers and consumers that receive secrets, only some of which are declared sensitive."""
 
 from __future__ import annotations
 
@@ -32,6 +32,6 @@ def overheard(event: Any) -> None: ...
 def followed(entry: Any) -> None: ...
 
 
-# The tests write what they want to show: no other test's events come here.
+# Unregister the handlers so that they receive no events from other tests.
 for _path in (f"{__name__}.heard", f"{__name__}.overheard"):
     handlers[_path] = replace(handlers[_path], patterns=())

@@ -1,4 +1,4 @@
-"""A module of a project that prints when it is imported, by itself and by what it starts."""
+"""A module that writes to stdout when it is imported, both directly and from a subprocess."""
 
 import os
 import subprocess

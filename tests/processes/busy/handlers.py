@@ -1,4 +1,4 @@
-"""Handlers that run beside a C call that holds the GIL, or make one."""
+"""Handlers that hold the GIL in a C call, or run while another thread does."""
 
 from django_pgbus import Stream, consume, subscribe
 from tests.processes.busy.tasks import hold_the_gil, wait_for_the_solver

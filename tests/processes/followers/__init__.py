@@ -1,1 +1,1 @@
-"""An app with groups of a stream, which only the workers of tests/processes/test_streams.py have installed."""
+"""An app with stream consumers, installed only in the workers of tests/processes/test_streams.py."""

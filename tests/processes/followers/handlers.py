@@ -1,7 +1,7 @@
 """
-The groups of the stream `steps`. An entry says what its handler does: how long it takes, and whether it fails or kills.
+Consumers of the stream `steps`. Each entry's payload makes its handler sleep, fail or kill the process.
 
-They write down when they began and ended, as the tasks do; what stands in `once` is done in the first run only.
+The handlers record their start and end, as the test tasks do. Instructions under `once` apply to the first run only.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def at_once(exception: BaseException, entry: Any) -> float:
 
 
 def apart(name: str, event: str) -> None:
-    """Write it down in a transaction of its own, whatever becomes of that of the handler."""
+    """Record an event on a separate connection, so that it survives a rollback of the handler's transaction."""
 
     def write() -> None:
         record(name, event)

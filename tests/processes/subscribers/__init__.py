@@ -1,1 +1,1 @@
-"""An app with handlers of events, which only the workers of tests/processes/test_events.py have installed."""
+"""An app with event handlers, installed only in the workers of tests/processes/test_events.py."""

@@ -1,4 +1,4 @@
-"""What the workers run for events. It writes down when it began and ended, as the tasks do."""
+"""Event handlers for real workers. They record their start and end, as the test tasks do."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def heart_stands_still(self: HeartbeatLoop) -> float:
 
 @subscribe("slow.sync", idempotent=True, backoff=at_once)
 def slow(event: Any) -> None:
-    """Run for so many seconds, the first time; it may stop the heart of its process, which then tells it nothing."""
+    """Sleep on the first run only. With `stops_the_heart` in the payload, also disable the heartbeat thread."""
     name, first = event.payload["name"], not value_of(event.payload["name"], "began")
     record(name, "began")
     if first and event.payload.get("stops_the_heart"):

@@ -1,4 +1,4 @@
-"""An app whose spans are written into a file for each process, as an SDK sends them: in the background, and at the end."""
+"""An app that exports spans to one file per process, in the background and at exit, as a tracing SDK does."""
 
 from __future__ import annotations
 
