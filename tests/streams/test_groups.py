@@ -69,7 +69,7 @@ def test_a_group_that_does_not_refuse_is_not_repaired():
 
 def said(caplog: pytest.LogCaptureFixture) -> list[tuple[str, str]]:
     texts = [(record.levelname, record.getMessage()) for record in caplog.records]
-    return [(level, text) for level, text in texts if text.startswith(("Follows", "--streams"))]
+    return [(level, text) for level, text in texts if text.startswith(("Running consumer groups", "--streams"))]
 
 
 def test_a_worker_says_what_it_follows_and_what_it_does_not_find(caplog):
