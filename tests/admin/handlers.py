@@ -17,6 +17,6 @@ def audit(event: Any) -> None: ...
 def receipt(event: Any) -> None: ...
 
 
-# Unregister the handlers so that they receive no events from other tests. Admin tests create subscription rows.
+# Clear the patterns so that these handlers get no events from other tests. Admin tests create subscription rows.
 for _path in (f"{__name__}.audit", f"{__name__}.receipt"):
     handlers[_path] = replace(handlers[_path], patterns=())

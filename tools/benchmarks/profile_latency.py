@@ -1,10 +1,10 @@
 """
-Where the time between a commit and the start of its job goes, in microseconds (P4, spaced).
+Break down the time from a commit to the start of its job, in microseconds (goal P4, spaced jobs).
 
     python -m tools.benchmarks.profile_latency [--jobs N] [--json]
 
-One idle worker process; stations in it write down when they are passed (`project/stages.py`, a system call each, so the
-whole is some ten microseconds slower than without). The steps of one job are consecutive, their medians need not add up.
+One idle worker process records a timestamp at each stage (`project/stages.py`). Each timestamp costs a system call,
+which adds about ten microseconds in total. The medians of the stages need not add up to the median of the total.
 """
 
 from __future__ import annotations

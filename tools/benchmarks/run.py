@@ -1,14 +1,14 @@
 """
-Run a benchmark and print what it found.
+Run a benchmark and print its results.
 
     python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
-BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, batch, events, storm,
-budget, or all of them.
+BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, batch, events,
+storm, budget or all.
 
-A small table for people; with `--json` one JSON object as the last line, or the record of all of them in a file, which is
-written after each, and added to with `--only`, `--resume` or a single BENCH. README.md says how to read it.
+`--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
+`--resume` or a single BENCH update an existing file. README.md explains the output.
 """
 
 from __future__ import annotations
@@ -111,26 +111,30 @@ def parser() -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     made.add_argument("bench", choices=(*BENCHES, "all"))
     made.add_argument(
-        "--json", nargs="?", const="-", metavar="FILE", help="end with one line of JSON, or write a record"
+        "--json", nargs="?", const="-", metavar="FILE", help="print the results as JSON, or save them to FILE"
     )
-    made.add_argument("--only", metavar="NAMES", help="of all, only these; what the record has of others stays")
-    made.add_argument("--resume", action="store_true", help="of all, only what the record does not have")
-    made.add_argument("--runs", type=int, default=5, help="runs, of which the medians are told")
+    made.add_argument("--only", metavar="NAMES", help="with `all`: run only these and keep the other saved results")
+    made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
+    made.add_argument("--runs", type=int, default=5, help="number of runs; the median is reported")
     made.add_argument(
-        "--jobs", type=int, help="jobs of a run (latency: samples; streams: entries to claim; schedules: schedules)"
+        "--jobs", type=int, help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules)"
     )
-    made.add_argument("--rows", type=int, default=1_000_000, help="rows that are there already (depth, snapshot)")
-    made.add_argument("--seconds", type=float, help="length of a run or block, where there is one")
-    made.add_argument("--parts", default="", metavar="NAMES", help="of streams, only these (cases/streams.py)")
+    made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
+    made.add_argument("--seconds", type=float, help="duration of a run, for timed benchmarks")
+    made.add_argument(
+        "--parts", default="", metavar="NAMES", help="with `streams`: run only these parts (see cases/streams.py)"
+    )
     made.add_argument(
         "--calm",
         type=float,
         default=0.0,
         metavar="MINUTES",
-        help="wait so long before each run until nobody else works, and count only the runs during which nobody did",
+        help="wait up to this long for an idle machine before each run, and discard disturbed runs",
     )
     known = ", ".join((*systems.PEERS, *systems.ALIASES))
-    made.add_argument("--peers", default="pgqueuer", help=f"beside us and {systems.YARDSTICK}: {known}")
+    made.add_argument(
+        "--peers", default="pgqueuer", help=f"systems to compare, in addition to {systems.YARDSTICK}: {known}"
+    )
     return made
 
 

@@ -1,12 +1,12 @@
 """
-Measure every page of ours over a database with many rows.
+Measure every pgbus admin page on a large database.
 
     python tools/scale/run.py [--rows 1000000] [--compare] [--json] [--keep] [--slow]
 
-Starts a PostgreSQL of its own on a disk (or uses that of DATABASE_URL, a superuser's), makes a database there, migrates,
-seeds, visits each page as a superuser, and drops it again. Flags what takes more than a second or 25 queries, or answers
-with another status than it has to: the exit code is 1. `--compare` does the same over a thousand rows first, and flags a
-page that asks more often over many rows than over few.
+The tool starts PostgreSQL on disk, or uses DATABASE_URL, which must name a superuser. It creates and fills a database,
+visits each page as a superuser, and drops the database. The exit status is 1 if a page takes more than a second or 25
+queries, or returns an unexpected status. `--compare` first runs with a thousand rows, and also fails if a page needs
+more queries on the large database.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ SETTINGS: Final = {
 def main() -> int:
     """Return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rows", type=int, default=1_000_000, help="finished, ready and delayed jobs each")
-    parser.add_argument("--compare", action="store_true", help="count the queries over a thousand rows too")
+    parser.add_argument("--rows", type=int, default=1_000_000, help="number of jobs in each state")
+    parser.add_argument("--compare", action="store_true", help="compare query counts with a 1,000-row database")
     parser.add_argument("--json", action="store_true", help="print one JSON document instead of a table")
-    parser.add_argument("--keep", action="store_true", help="leave the databases, and say where they are")
-    parser.add_argument("--again", action="store_true", help="use the databases that --keep has left, of DATABASE_URL")
+    parser.add_argument("--keep", action="store_true", help="keep the databases and print their location")
+    parser.add_argument("--again", action="store_true", help="reuse the databases that --keep left at DATABASE_URL")
     parser.add_argument("--slow", action="store_true", help="print the slowest statement of each page")
     options = parser.parse_args()
     sizes = sorted({*([FEW] if options.compare else []), options.rows})

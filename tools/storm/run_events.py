@@ -24,10 +24,8 @@ def main() -> int:
     """Run it."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--events", type=int, default=10_000)
-    parser.add_argument("--kill-every", type=float, default=1.0, help="seconds")
-    parser.add_argument(
-        "--restart", type=int, help="after so many kills PostgreSQL goes down at once, and is there again"
-    )
+    parser.add_argument("--kill-every", type=float, default=1.0, help="seconds between kills")
+    parser.add_argument("--restart", type=int, help="crash and restart PostgreSQL after this many kills")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
 

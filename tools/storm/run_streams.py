@@ -26,10 +26,8 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=60.0)
     parser.add_argument("--producers", type=int, default=8)
     parser.add_argument("--consumers", type=int, default=3, help="workers of one process each")
-    parser.add_argument("--kill-every", type=float, default=1.0, help="seconds")
-    parser.add_argument(
-        "--restart", type=int, help="after so many kills PostgreSQL goes down at once, and is there again"
-    )
+    parser.add_argument("--kill-every", type=float, default=1.0, help="seconds between kills")
+    parser.add_argument("--restart", type=int, help="crash and restart PostgreSQL after this many kills")
     parser.add_argument("--pace", type=float, default=0.04, help="seconds between two transactions of a producer")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()

@@ -32,6 +32,6 @@ def overheard(event: Any) -> None: ...
 def followed(entry: Any) -> None: ...
 
 
-# Unregister the handlers so that they receive no events from other tests.
+# Clear the patterns so that these handlers get no events from other tests.
 for _path in (f"{__name__}.heard", f"{__name__}.overheard"):
     handlers[_path] = replace(handlers[_path], patterns=())
