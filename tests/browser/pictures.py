@@ -1,4 +1,8 @@
-"""Screenshots for the docs. Run `pytest tests/browser/pictures.py` to regenerate them in docs/images."""
+"""
+Regenerate the screenshots in docs/images: run `pytest tests/browser/pictures.py`.
+
+This is a script that borrows the browser tests' fixtures. It is not part of the test suite.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +25,13 @@ from tests.browser.streamed import some_streams
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
 
 FOLDER = Path(__file__).parents[2] / "docs" / "images"
-HIGHEST = 1150  # pixels
+MAX_HEIGHT_PIXELS = 1150
+
+# The test pages' Content Security Policy forbids an injected <style> element, so remove the sidebar instead of hiding it.
+REMOVE_SIDEBAR = "() => document.querySelectorAll('#nav-sidebar, #toggle-nav-sidebar').forEach(node => node.remove())"
 
 
-def overview(scheme: str = "light") -> str:
+def overview() -> str:
     a_busy_shop()
     some_streams()
     a_week_of_runs()
@@ -95,17 +102,17 @@ PICTURES: dict[str, tuple[Callable[[], str], str]] = {
 def test_take(name: str, admin_user: Any, opened: Any, page: Any) -> None:
     fill, scheme = PICTURES[name]
     address = fill()
-    _without_what_only_tests_want()
+    _delete_escaping_fixtures()
     shown = opened(address, scheme)
-    shown.add_style_tag(content="#nav-sidebar, #toggle-nav-sidebar { display: none !important }")
-    high = shown.evaluate("() => document.documentElement.scrollHeight")
+    shown.evaluate(REMOVE_SIDEBAR)
+    height = shown.evaluate("() => document.documentElement.scrollHeight")
     FOLDER.mkdir(exist_ok=True)
-    box = {"x": 0, "y": 0, "width": 1280, "height": min(high, HIGHEST)}
+    box = {"x": 0, "y": 0, "width": 1280, "height": min(height, MAX_HEIGHT_PIXELS)}
     shown.screenshot(path=FOLDER / f"{name}.png", full_page=True, clip=box)
 
 
-def _without_what_only_tests_want() -> None:
-    """Delete the sample rows that exist only to test HTML escaping."""
+def _delete_escaping_fixtures() -> None:
+    """Delete the rows whose odd names exist only to test HTML escaping."""
     Message.objects.filter(queue__contains="<").delete()
     for model in (BlockedExecution, Semaphore, Slot):
         model._default_manager.filter(key=ODD).delete()
