@@ -22,7 +22,7 @@ class Batch(models.Model):
     total = models.BigIntegerField(_("members"), db_default=0)
     succeeded = models.BigIntegerField(_("succeeded"), db_default=0)
     failed = models.BigIntegerField(_("failed"), db_default=0)
-    created_at = models.DateTimeField(_("opened at"), db_default=ClockTimestamp())
+    created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     finished_at = models.DateTimeField(_("finished at"), null=True)
 
     class Meta:

@@ -13,7 +13,7 @@ class Semaphore(models.Model):
     """A concurrency key and its limit. A transaction must lock this row before it assigns slots of the key."""
 
     key = models.TextField(_("key"), primary_key=True)
-    name = models.TextField(_("key as it was chosen"), db_default="")  # the original key, if `key` is a hash
+    name = models.TextField(_("original key"), db_default="")  # the original key, if `key` is a hash
     # The most recently declared limit. Promotion uses the limit in the running code and updates this value.
     capacity = models.IntegerField(_("limit"))
 
@@ -36,8 +36,8 @@ class Slot(models.Model):
 
     message_id = models.BigIntegerField(_("job"), primary_key=True)
     key = models.TextField(_("key"))
-    ordinal = models.IntegerField(_("number"))
-    duration = models.FloatField(_("silence allowed, in seconds"))
+    ordinal = models.IntegerField(_("slot number"))
+    duration = models.FloatField(_("lease duration in seconds"))
     leased_until = models.DateTimeField(_("leased until"), null=True)
     taken_at = models.DateTimeField(_("held since"), db_default=ClockTimestamp())
 
@@ -69,7 +69,7 @@ class BlockedExecution(Work):
     waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
     key = models.TextField(_("key"))
     # While the job waits for a uniqueness key: the concurrency key whose slot it will need next, if any.
-    semaphore = models.TextField(_("limited by"), null=True)  # noqa: DJ001
+    semaphore = models.TextField(_("concurrency key"), null=True)  # noqa: DJ001
     due_at = models.DateTimeField(_("due at"), null=True)  # the job is not promoted before this time
     suspect = models.BooleanField(_("suspect"), db_default=False)
     parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())

@@ -15,11 +15,11 @@ class ProcessedEvent(models.Model):
     pk = models.CompositePrimaryKey("event_id", "handler")
     event_id = models.UUIDField(_("event"))
     handler = models.TextField(_("handler"))
-    message_id = models.BigIntegerField(_("held by"))
+    message_id = models.BigIntegerField(_("job"))
     delivery = models.IntegerField(_("delivery"))
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
     # While the handler runs, every heartbeat updates this timestamp and `leased_until`.
-    processed_at = models.DateTimeField(_("last sign of life"), db_default=ClockTimestamp())
+    processed_at = models.DateTimeField(_("last heartbeat"), db_default=ClockTimestamp())
     leased_until = models.DateTimeField(_("leased until"), null=True)
     completed_at = models.DateTimeField(_("completed at"), null=True)
 

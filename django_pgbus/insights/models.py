@@ -32,32 +32,32 @@ class RunCount(models.Model):
     """The outcomes and durations of one task's runs in one queue during one period. Readers sum the rows of a period."""
 
     class Resolution(models.TextChoices):
-        RAW = "raw", _("as written")
-        MINUTE = "minute", _("a minute")
-        TEN_MINUTES = "ten_minutes", _("ten minutes")
-        HOUR = "hour", _("an hour")
-        TOTAL = "total", _("since the beginning")
+        RAW = "raw", _("not aggregated")
+        MINUTE = "minute", _("1 minute")
+        TEN_MINUTES = "ten_minutes", _("10 minutes")
+        HOUR = "hour", _("1 hour")
+        TOTAL = "total", _("all time")
 
     id = models.BigAutoField(primary_key=True)
     resolution = models.CharField(_("resolution"), max_length=20, choices=Resolution)
     # The start of the period. A raw row stores the time it was written, and a total stores the time of its latest raw
     # row.
-    bucket = models.DateTimeField(_("from"))
+    bucket = models.DateTimeField(_("period start"))
     queue = models.CharField(_("queue"), max_length=200)
     task = models.TextField(_("task"))
-    event = models.BooleanField(_("handler of events"), db_default=False)
+    event = models.BooleanField(_("is an event handler"), db_default=False)
     succeeded = models.BigIntegerField(_("succeeded"), db_default=0)
     failed = models.BigIntegerField(_("failed"), db_default=0)
-    dead = models.BigIntegerField(_("dead"), db_default=0)
+    dead = models.BigIntegerField(_("dead-lettered"), db_default=0)
     snoozed = models.BigIntegerField(_("snoozed"), db_default=0)
     superseded = models.BigIntegerField(_("superseded"), db_default=0)
     handed_back = models.BigIntegerField(_("handed back"), db_default=0)
-    run_seconds = models.FloatField(_("seconds of runs"), db_default=0.0)
-    wait_seconds = models.FloatField(_("seconds of waiting"), db_default=0.0)
-    longest = models.FloatField(_("longest run"), db_default=0.0)
+    run_seconds = models.FloatField(_("total run time in seconds"), db_default=0.0)
+    wait_seconds = models.FloatField(_("total wait time in seconds"), db_default=0.0)
+    longest = models.FloatField(_("longest run time in seconds"), db_default=0.0)
     # Histograms of the run times and queue waits, with the buckets of `histogram.BOUNDS`.
-    run = Counts(models.BigIntegerField(), verbose_name=_("durations"))
-    wait = Counts(models.BigIntegerField(), verbose_name=_("waits"))
+    run = Counts(models.BigIntegerField(), verbose_name=_("run time histogram"))
+    wait = Counts(models.BigIntegerField(), verbose_name=_("wait time histogram"))
 
     class Meta:
         db_table = "pgbus_run_counts"

@@ -112,7 +112,7 @@ class Message(Work):
     discard_requested = models.BooleanField(_("discard requested"), db_default=False)
     leased_until = models.DateTimeField(_("leased until"), null=True)
     # When the job last became ready. For a delayed or redriven job, `enqueued_at` would overstate the wait.
-    ready_at = models.DateTimeField(_("in line since"), db_default=ClockTimestamp())
+    ready_at = models.DateTimeField(_("ready since"), db_default=ClockTimestamp())
     claimed_at = models.DateTimeField(_("claimed at"), null=True)
     worker = models.UUIDField(_("worker"), null=True)
 
@@ -124,7 +124,7 @@ class Message(Work):
         permissions = [
             ("discard_job", _("Can discard jobs")),
             ("hand_back_job", _("Can hand back jobs")),
-            ("run_job_now", _("Can run jobs before their time")),
+            ("run_job_now", _("Can run jobs before they are due")),
         ]
         # Do not index the lease, delivery or attempts columns: a claim would no longer be a heap-only (HOT) update.
         indexes = [
@@ -141,7 +141,7 @@ class Delayed(Work):
         SCHEDULED = "scheduled", _("scheduled")
         RETRY = "retry", _("waiting for its next attempt")
         SNOOZED = "snoozed", _("snoozed")
-        OWNED = "owned", _("an earlier delivery may still run")
+        OWNED = "owned", _("an earlier delivery may still be running")
 
     due_at = models.DateTimeField(_("due at"))
     reason = models.CharField(_("reason"), max_length=20, choices=Reason, db_default="scheduled")
@@ -190,12 +190,12 @@ class DeadLetter(Work):
 
     class Reason(models.TextChoices):
         EXHAUSTED = "exhausted", _("no attempts left")
-        GAVE_UP = "gave_up", _("gave up before its last attempt")
+        GAVE_UP = "gave_up", _("failed without further retries")
 
     reason = models.CharField(_("reason"), max_length=20, choices=Reason)
     worker = models.UUIDField(_("worker"), null=True)
     started_at = models.DateTimeField(_("started at"), null=True)
-    died_at = models.DateTimeField(_("died at"), db_default=ClockTimestamp())
+    died_at = models.DateTimeField(_("failed at"), db_default=ClockTimestamp())
 
     class Meta:
         db_table = "pgbus_dead_letters"

@@ -32,9 +32,9 @@ class StreamLog(models.Model):
     name = models.CharField(_("stream"), max_length=100, unique=True)
     # The number of positions in each partition. It never changes, because entries are never moved.
     partition_size = models.BigIntegerField(_("partition size"))
-    retention = models.DurationField(_("kept for"), null=True)
+    retention = models.DurationField(_("retention period"), null=True)
     # If true, retention may drop entries that a group has not handled. An operator sets this, not the code.
-    drops_unhandled = models.BooleanField(_("drops what is not handled"), db_default=False)
+    drops_unhandled = models.BooleanField(_("retention drops unhandled entries"), db_default=False)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
 
     class Meta:
@@ -47,7 +47,7 @@ class StreamLog(models.Model):
             ("pause_group", _("Can pause and resume consumer groups")),
             ("redrive_entry", _("Can redrive failed entries")),
             ("discard_entry", _("Can discard failed entries")),
-            ("override_retention", _("Can let retention drop what is not handled")),
+            ("override_retention", _("Can allow retention to drop unhandled entries")),
         ]
 
     def __str__(self) -> str:
@@ -61,8 +61,8 @@ class ConsumerGroup(models.Model):
     stream = models.ForeignKey(StreamLog, models.CASCADE, related_name="groups", verbose_name=_("stream"))
     name = models.CharField(_("group"), max_length=100)
     handler = models.TextField(_("handler"))
-    keyed = models.BooleanField(_("in order of a key"), db_default=False)
-    routes = models.BooleanField(_("routes into queues"), db_default=False)
+    keyed = models.BooleanField(_("ordered by key"), db_default=False)
+    routes = models.BooleanField(_("routes entries to queues"), db_default=False)
     paused_at = models.DateTimeField(_("paused at"), null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     declared_at = models.DateTimeField(_("last declared at"), db_default=ClockTimestamp())
@@ -91,8 +91,8 @@ class Cursor(models.Model):
     """
 
     group = models.OneToOneField(ConsumerGroup, models.CASCADE, primary_key=True, related_name="cursor")
-    claimed = models.BigIntegerField(_("claimed"), db_default=0)
-    committed = models.BigIntegerField(_("committed"), db_default=0)
+    claimed = models.BigIntegerField(_("claimed position"), db_default=0)
+    committed = models.BigIntegerField(_("committed position"), db_default=0)
     settled_head = models.BigIntegerField(db_default=0)
     pending_head = models.BigIntegerField(db_default=0)
     pending_xid = TransactionId(null=True)
@@ -115,11 +115,11 @@ class RangeLease(models.Model):
     # The worker generates the token, so it can look the lease up if the reply to its claim is lost.
     token = models.UUIDField(unique=True)
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, related_name="leases")
-    low = models.BigIntegerField(_("after"))
-    high = models.BigIntegerField(_("to"))
+    low = models.BigIntegerField(_("after position"))
+    high = models.BigIntegerField(_("up to position"))
     worker = models.UUIDField(_("worker"))
     until = models.DateTimeField(_("leased until"))
-    reclaims = models.IntegerField(_("claimed again"), db_default=0)
+    reclaims = models.IntegerField(_("times reclaimed"), db_default=0)
     claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
 
     class Meta:
@@ -153,7 +153,7 @@ class EntryException(models.Model):
     """A retry entry: a stream entry that is tracked individually because it failed or waits for an entry with its key."""
 
     class Status(models.TextChoices):
-        READY = "ready", _("waits")
+        READY = "ready", _("waiting")
         RUNNING = "running", _("running")
         DEAD = "dead", _("dead letter")
 
@@ -169,7 +169,7 @@ class EntryException(models.Model):
     exception = models.TextField(_("exception"), db_default="")
     traceback = models.TextField(_("traceback"), db_default="")
     failed_at = models.DateTimeField(_("failed at"), null=True)
-    created_at = models.DateTimeField(_("since"), db_default=ClockTimestamp())
+    created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     # Copied from the stream when the entry becomes a dead letter, so that retention may drop the original.
     payload = JsonDocument(_("payload"), null=True)
     appended_at = models.DateTimeField(_("appended at"), null=True)

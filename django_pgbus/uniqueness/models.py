@@ -17,7 +17,7 @@ class UniquenessKey(models.Model):
         UNTIL_FINISHED = "until_finished", _("until the batch is finished")
 
     key = models.TextField(_("key"), primary_key=True)
-    name = models.TextField(_("key as it was chosen"), db_default="")  # the original key, if `key` is a hash
+    name = models.TextField(_("original key"), db_default="")  # the original key, if `key` is a hash
     message_id = models.BigIntegerField(_("job"))  # a batch id if the strategy is `until_finished`
     delivery = models.IntegerField(_("delivery"), null=True)
     strategy = models.CharField(_("strategy"), max_length=20, choices=Strategy)

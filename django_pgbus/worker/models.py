@@ -23,10 +23,10 @@ class Worker(models.Model):
     running = models.IntegerField(_("running jobs"), db_default=0)
     superseded = models.IntegerField(_("superseded runs"), db_default=0)
     state = models.CharField(_("state"), max_length=20)
-    listening = models.BooleanField(_("listening"), null=True)
-    lease = models.DurationField(_("lease"))
+    listening = models.BooleanField(_("receives notifications"), null=True)
+    lease = models.DurationField(_("lease duration"))
     started_at = models.DateTimeField(_("started at"), db_default=ClockTimestamp())
-    beat_at = models.DateTimeField(_("last beat"), db_default=ClockTimestamp())
+    beat_at = models.DateTimeField(_("last heartbeat"), db_default=ClockTimestamp())
 
     class Meta:
         db_table = "pgbus_workers"
