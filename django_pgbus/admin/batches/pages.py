@@ -127,7 +127,7 @@ class BatchAdmin(PgbusAdmin):
         """Return "finished" or the number of outstanding members."""
         return shown_standing(obj.standing)
 
-    @admin.display(description=_("opened at"))
+    @admin.display(description=_("created at"))
     def opened(self, obj: Any) -> str:
         """Return when the batch was created."""
         return formatting.moment(obj.created_at)

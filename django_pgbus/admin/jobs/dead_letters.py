@@ -211,7 +211,7 @@ class DeadLetterAdmin(BaseJobAdmin):
         """Return the dead letter's status, with the reason why it is not retried."""
         return job_status.ended("dead", _reason(row))
 
-    @admin.display(description=_("why"))
+    @admin.display(description=_("reason"))
     def why(self, obj: Any) -> SafeString:
         """Return the job's last error and the reason why it became a dead letter."""
         return format_html(
@@ -225,7 +225,7 @@ class DeadLetterAdmin(BaseJobAdmin):
         """Return the reason why the job became a dead letter."""
         return str(obj.get_reason_display())
 
-    @admin.display(description=_("died at"), ordering="died_at")
+    @admin.display(description=_("failed at"), ordering="died_at")
     def died(self, obj: Any) -> str:
         """Return when the job became a dead letter."""
         return formatting.moment(obj.died_at)

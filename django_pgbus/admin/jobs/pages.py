@@ -176,7 +176,7 @@ class ArchivedAdmin(BaseJobAdmin):
     def standing(self, row: Any) -> Standing:
         """Return the job's outcome as a status."""
         if row.outcome == Archived.Outcome.DISCARDED:
-            return job_status.ended(row.outcome, _("It was discarded and never runs again."))
+            return job_status.ended(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome == Archived.Outcome.SKIPPED:
             return job_status.ended(row.outcome, event_payloads.why_skipped(row.note))
         took = formatting.between(row.started_at, row.finished_at)

@@ -71,7 +71,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
 def _explanation(schedule: Any) -> str:
     match schedule.state:
         case "paused":
-            person = formatting.showable(schedule.paused_by) or gettext("somebody")
+            person = formatting.showable(schedule.paused_by) or gettext("an unknown user")
             return gettext("by %(person)s, %(time)s") % {
                 "person": person,
                 "time": formatting.moment(schedule.paused_at),

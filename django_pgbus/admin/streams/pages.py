@@ -369,7 +369,7 @@ def _when(entry: Failed | FailedEntry) -> str:
     """Return when the entry became a dead letter, when its lease expires, or when its retry is due."""
     match entry.status:
         case "dead":
-            return gettext("died %(time)s") % {"time": formatting.clock(entry.failed_at)} if entry.failed_at else ""
+            return gettext("failed %(time)s") % {"time": formatting.clock(entry.failed_at)} if entry.failed_at else ""
         case "running":
             return gettext("leased until %(time)s") % {"time": formatting.clock(entry.until)} if entry.until else ""
     if not entry.attempts and not entry.failed_at:  # The entry is waiting for an earlier entry and has no due time.
