@@ -6,8 +6,8 @@ Importing this package registers the pages with the default admin site. Call `re
 Where each page is:
 
 - `overview/`: the dashboard on the app's index page.
-- `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), parked jobs
-  (`parked.py`) and dead letters (`dead_letters.py`).
+- `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), jobs that
+  wait for a concurrency slot or a uniqueness key (`parked.py`) and dead letters (`dead_letters.py`).
 - `locks/`: uniqueness keys and concurrency slots.
 - `batches/`, `events/`, `insights/`, `schedules/`, `streams/`, `queues.py`, `workers.py`: the page of that name.
 - `common/`: base classes, query limits and formatting. Templates are in `templates/admin/pgbus/`.
@@ -21,7 +21,9 @@ a log entry. To add an action:
 - On a key, subscription or consumer group: subclass `object_actions.KeyDecision` from `common/` (`locks/actions.py` has
   examples). List an instance in the page's `key_decisions`, and link to it with `decide_url`.
 
-Declare a new permission in the model's `Meta.permissions`, which needs a migration.
+Declare the action's permission in `Meta.permissions` of the model that it acts on, and add a migration. Permissions for
+jobs are on `Message` and `DeadLetter` in `django_pgbus/queues/models.py`. Then name it, as "pgbus.<codename>", in the
+action's `permission` (on jobs) or `permissions` (on other objects).
 """
 
 from __future__ import annotations
@@ -59,7 +61,7 @@ PAGES = {
     DeadLetter: DeadLetterAdmin,
     Batch: BatchAdmin,
     Schedule: ScheduleAdmin,
-    Subscription: EventsAdmin,  # Also shows event copies and claims.
+    Subscription: EventsAdmin,  # Also shows the jobs that deliver events, and the idempotency records.
     StreamLog: StreamsAdmin,
     Semaphore: LocksAdmin,  # Also shows uniqueness keys.
     QueueState: QueueAdmin,

@@ -48,6 +48,7 @@ class WorkerAdmin(PgbusAdmin):
 
 
 def _row(worker: WorkerStats, *, elsewhere: bool) -> dict[str, Any]:
+    """Return the template row for a worker. `elsewhere` is true if another worker is running."""
     kind, state, detail = WORDS[worker.health]
     if worker.health is Health.SILENT and not elsewhere:
         detail = NO_OTHER_WORKER_DETAIL

@@ -16,12 +16,12 @@ from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, Hel
 class GroupStatus(Enum):
     """The state of a consumer group. If several apply, the first one listed is used."""
 
-    NOT_STARTED = auto()  # The group has no cursor yet.
-    HALTED = auto()  # The cursor does not match the stream.
+    NOT_STARTED = auto()  # The group has no cursor (its saved position in the stream) yet.
+    HALTED = auto()  # The group's saved position does not match the stream's table.
     PAUSED = auto()
     NO_WORKER = auto()  # Entries are waiting, and no worker consumes the group.
     CAUGHT_UP_NO_WORKER = auto()
-    WORKER_UNRESPONSIVE = auto()  # The lease on the lowest claimed range has expired.
+    WORKER_UNRESPONSIVE = auto()  # The lease of the worker that claimed the oldest entries has expired.
     WORKING = auto()
     BLOCKED_BY_ENTRY = auto()
     WAITING_FOR_TRANSACTION = auto()
@@ -30,15 +30,16 @@ class GroupStatus(Enum):
 
 
 class Blocker(Enum):
-    """The reason why a group's committed position cannot move past a lease, a retry entry or a gap."""
+    """What keeps a consumer group's committed position from advancing: a lease, a failed entry or a gap in the positions."""
 
     ACTIVE_LEASE = auto()
     EXPIRED_LEASE = auto()
     ENTRY_RUNNING = auto()
-    ENTRY_WAITING = auto()  # The entry has had no attempt yet.
+    ENTRY_WAITING = auto()  # The entry has not been attempted yet, because it waits for an earlier entry.
     RETRY_SCHEDULED = auto()
     RETRY_DUE = auto()
-    ROLLED_BACK = auto()  # No transaction can fill the gap, so the next claim skips it.
+    # A position has no entry and no open transaction can still commit one, so the next claim skips it.
+    ROLLED_BACK = auto()
     OPEN_TRANSACTION = auto()
     PREPARED_TRANSACTION = auto()
 

@@ -32,7 +32,7 @@ from django_pgbus.worker.stats import WorkerStats
 T = TypeVar("T")
 
 MAX_IDLE_WAIT_SECONDS: Final = 60.0  # A queue is stalled if a job waits this long while its workers are idle.
-MAX_BUSY_WAIT_SECONDS: Final = 300.0  # A queue is behind if a job waits longer while its workers are busy.
+MAX_BUSY_WAIT_SECONDS: Final = 300.0  # A queue is behind if a job waits this long while its workers are busy.
 MAX_OVERDUE_SECONDS: Final = 60.0  # A queue is stalled if a due job is still delayed after this long.
 MINUTE: Final = 60
 HOUR: Final = 3600
@@ -163,6 +163,7 @@ def _worker_reasons(workers: Sequence[WorkerStats]) -> Reasons:
 
 
 def _backlog_reasons(queues: Sequence[QueueStats], workers: Sequence[WorkerStats]) -> Reasons:
+    """Yield the problems of the queues: dead letters, and jobs that wait in a paused, slow or workerless queue."""
     totals = queue_stats.totals(queues)
     if dead := totals.dead:
         yield _degraded(f"{many(dead, 'dead letter')} {'needs' if dead == Count(1) else 'need'} attention.")

@@ -33,8 +33,8 @@ class Kind(StrEnum):
 
     READY = "ready"
     RUNNING = "running"
-    WAITING = "waiting"  # for its due time, an operator or a worker
-    LOST = "lost"  # needs attention, for example because its worker is unresponsive
+    WAITING = "waiting"  # The job waits for its due time, an operator or a worker.
+    LOST = "lost"  # The job needs attention, for example because its worker is unresponsive.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,8 +56,8 @@ class Situation:
 
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""
-        wanted = str(worker or "")
-        return next((known.name for known in self.workers if str(known.id) == wanted), wanted)
+        worker_id = str(worker or "")
+        return next((known.name for known in self.workers if str(known.id) == worker_id), worker_id)
 
 
 class QueuedJobRow(Protocol):
@@ -80,7 +80,7 @@ class DelayedJobRow(Protocol):
 
 
 class ParkedJobRow(Protocol):
-    """The fields needed from a parked job."""
+    """The fields needed from a job that waits for a concurrency slot or a uniqueness key."""
 
     queue: str
     waits_for: str
@@ -147,7 +147,8 @@ DELAY_LABELS: Final = {
 
 FINISHED_LABELS: Final[dict[str, tuple[Kind, Text]]] = {
     "succeeded": (Kind.READY, _("succeeded")),
-    "skipped": (Kind.READY, _("skipped")),  # not a problem: another delivery handled the event
+    # A skipped job is shown like a success: its event was handled by another job or an earlier run.
+    "skipped": (Kind.READY, _("skipped")),
     "discarded": (Kind.WAITING, _("discarded")),
     "dead": (Kind.LOST, _("dead")),
 }
@@ -200,7 +201,7 @@ def later(job: DelayedJobRow, now: Situation) -> Standing:
 
 
 def parked(job: ParkedJobRow, now: Situation) -> Standing:
-    """Return the status of a parked job."""
+    """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
     if job.due_at is not None:
         if job.due_at > now.pauses.now:
             return Standing(kind=Kind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
@@ -229,7 +230,7 @@ def runworker_command(queue: str, now: Situation) -> str:
     """
     Return the command that starts a worker for `queue`.
 
-    Omit --queues if no worker is running and the default serves it.
+    Omit --queues if no worker is running and a worker started without it would serve the queue.
     """
     if not any(worker.takes_jobs for worker in now.workers):
         served_by_default = any(

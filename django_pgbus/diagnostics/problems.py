@@ -21,8 +21,9 @@ from django_pgbus.worker.stats import Health, WorkerStats, serving
 
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
 LONG_TRANSACTION_SECONDS: Final = OLD
-MAX_LISTED_NAMES: Final = 3  # in one message; the rest are only counted
-TASK_SAMPLE_ROWS: Final = 500  # the oldest rows read from each of pgbus_messages and pgbus_delayed
+MAX_LISTED_NAMES: Final = 3  # The most names that one message lists. The rest are only counted.
+# How many of the oldest rows of pgbus_messages, and of pgbus_delayed, are checked for tasks that cannot be imported.
+TASK_SAMPLE_ROWS: Final = 500
 MAX_TASK_PATHS: Final = 50
 
 

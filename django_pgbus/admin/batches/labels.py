@@ -1,4 +1,4 @@
-"""Labels that describe the status of a batch, its members and its callbacks."""
+"""Labels that describe the status of a batch, of the jobs in it (its members) and of its callbacks."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from django_pgbus.batches.stats import BatchStats, Member, Places
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Kind, Situation, Standing, Text
 
-MAX_CALLBACKS: Final = 20  # limits the table if the row was edited manually
+MAX_CALLBACKS: Final = 20  # The most callbacks that a batch's page lists. Only a manually edited batch has more.
 MAX_DELAY_SECONDS: Final = 10**9
 
 
 def standing(batch: Any) -> Standing:
-    """Return the status of a batch: finished, about to finish, or the number of outstanding members."""
+    """Return the status of a batch: finished, about to finish, or how many of its jobs are unfinished."""
     total, failed, outstanding = batch.stats.total, batch.stats.failed, batch.stats.outstanding
     if batch.finished_at:
         numbers = {"failed": formatting.count(failed), "total": formatting.count(total)}
@@ -42,7 +42,7 @@ def standing(batch: Any) -> Standing:
 
 
 def member_standing(member: Member, situation: Situation) -> Standing:
-    """Return the status of an unfinished member job."""
+    """Return the status of an unfinished job in a batch."""
     row: Any = member
     match member.place:
         case "delayed":
@@ -54,9 +54,9 @@ def member_standing(member: Member, situation: Situation) -> Standing:
 
 def missing_members_notice(found: BatchStats, places: Places) -> str:
     """
-    Return a notice if some failed members are no longer dead letters.
+    Return a notice if some of the batch's failed jobs have since been redriven, discarded or removed.
 
-    Return "" if there are none or a count was capped.
+    Return "" if there are none, or if there were too many failed jobs to count exactly.
     """
     number = found.failed.number - places.dead.number
     if number <= 0 or found.failed.more or places.dead.more:

@@ -84,7 +84,7 @@ class BatchAdmin(PgbusAdmin):
         return queryset.none() if id is None else queryset.filter(pk=id), False
 
     def furnish(self, rows: Sequence[Any]) -> None:
-        """Attach the member counts and the status to each batch."""
+        """Attach its job counts and its status to each batch."""
         known = stats.standing([row.pk for row in rows])
         for row in rows:
             row.stats = known.get(row.pk) or _stats_from_row(row)
@@ -118,13 +118,13 @@ class BatchAdmin(PgbusAdmin):
 
     @admin.display(description=_("failed"))
     def failures(self, obj: Any) -> SafeString | str:
-        """Return the number of failed members, highlighted if it is not zero."""
+        """Return the number of failed jobs in the batch, highlighted if it is not zero."""
         failed = formatting.count(obj.stats.failed)
         return format_html('<span class="pgbus-state pgbus-lost">{}</span>', failed) if obj.stats.failed else failed
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
-        """Return "finished" or the number of outstanding members."""
+        """Return "finished" or the number of unfinished jobs in the batch."""
         return shown_standing(obj.standing)
 
     @admin.display(description=_("created at"))
@@ -155,13 +155,13 @@ class BatchAdmin(PgbusAdmin):
         return obj
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Include the key only if there is one, and the description only if it is too long for the subtitle."""
+        """Include the uniqueness key only if there is one, and the description only if the subtitle cannot hold it."""
         described = ("described",) if obj is not None and len(obj.description) > MOST_OF_A_DESCRIPTION else ()
         key = ("key_chosen",) if obj is not None and obj.key else ()
         return [(_("Batch"), {"fields": (*described, "opened", "finished", "lasted", *key, "properties_text")})]
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the batch's progress, members and callbacks to the template context."""
+        """Add the batch's progress, jobs and callbacks to the template context."""
         batch: Any = context["original"]
         places = stats.places(batch.pk)
         locks = self.link(request, Semaphore, q=batch.key) if batch.key and not batch.finished_at else ""
@@ -255,7 +255,7 @@ class BatchAdmin(PgbusAdmin):
 
     def _failed(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
         members = stats.dead(batch.pk, MOST_MEMBERS + 1)
-        # Show the errors only to users who may view dead letters.
+        # Load the failed jobs' last errors only for users who may view dead letters.
         errors = last_errors([member.id for member in members]) if self.link(request, DeadLetter) else {}
         rows = [
             {

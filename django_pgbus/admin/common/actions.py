@@ -5,6 +5,9 @@ An action appears in the change list's action menu and as a button on a job's de
 confirmation page. One request processes at most `LIMIT` jobs, in transactions of `BATCH` jobs. Each transaction also
 writes its admin log entries, so the log always matches the changes. Larger selections are processed over several
 requests (see `progress.py`).
+
+To add an action, follow the steps in `admin/__init__.py`. Its permission is declared in `Meta.permissions` of `Message`
+or `DeadLetter` in `queues/models.py`, which needs a migration.
 """
 
 from __future__ import annotations
@@ -35,8 +38,8 @@ from django_pgbus.postgres import retrying
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import LIMIT
 
-BATCH: Final = 1_000
-LISTED: Final = 20
+BATCH: Final = 1_000  # The number of jobs that an action changes in one transaction.
+LISTED: Final = 20  # The number of jobs that a confirmation page lists by name.
 SEEN_AT_FIELD: Final = "seen"  # The form field that holds the time at which the confirmation page was rendered.
 
 
@@ -64,6 +67,8 @@ OutcomeCounts = dict[tuple[str, str], tuple[ActionOutcome, int]]  # Maps (log, v
 class JobAction:
     """
     An admin action on jobs.
+
+    `permission` is "pgbus.<codename>", where the codename is declared in a model's `Meta.permissions` (`queues/models.py`).
 
     `question` and `button` take the job count and return the texts of the confirmation page. `carry_out` takes the job
     ids and the time at which that page was rendered, and returns the outcomes. `applies_to` returns whether the action
@@ -97,7 +102,9 @@ class JobActionAdmin(PgbusAdmin):
     """An admin page with actions on its jobs. Each action needs a `has_<name>_permission` method."""
 
     job_actions: tuple[JobAction, ...] = ()
-    arrival_field = "enqueued_at"  # Actions skip rows in which this timestamp is later than the confirmation page.
+    # The column that records when a row arrived. Actions skip rows that arrived after the confirmation page was
+    # rendered.
+    arrival_field = "enqueued_at"
 
     def may(self, request: HttpRequest, action: JobAction) -> bool:
         """Return whether the user has both the view permission and the action's permission."""
@@ -105,7 +112,7 @@ class JobActionAdmin(PgbusAdmin):
         return self.has_view_permission(request) and user.has_perm(action.permission)
 
     def current_url(self, request: HttpRequest, pk: Any) -> str:
-        """Return the URL of the page that currently shows the row, or "" if the user cannot view one."""
+        """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
         return ""
 
     def get_urls(self) -> list[URLPattern]:
@@ -233,6 +240,12 @@ class JobActionAdmin(PgbusAdmin):
         hidden: list[tuple[str, Any]],
         back: str,
     ) -> HttpResponse:
+        """
+        Render the page that asks the user to confirm the action.
+
+        `rows` are the jobs to list, and `number` counts all selected jobs (an estimate if `about` is true). `hidden`
+        holds the hidden form fields, and `back` is the URL to return to on cancelling.
+        """
         self.furnish(rows)
         context = {
             "title": action.question(number),

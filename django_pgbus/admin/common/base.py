@@ -59,7 +59,8 @@ class PgbusAdmin(ModelAdmin):
     heavy: ClassVar[tuple[str, ...]] = ()  # Large columns that the change list does not load.
     reach: ClassVar[str] = "id"  # The indexed column that orders rows from oldest to newest.
 
-    actions_on_top = True  # Without an action bar, Django renders an inline style.
+    # Keep the action bar: without it Django renders an inline style, which a strict Content Security Policy blocks.
+    actions_on_top = True
     list_per_page = 50
     list_max_show_all = 50
     paginator = BoundedPaginator
@@ -79,7 +80,7 @@ class PgbusAdmin(ModelAdmin):
         return False
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return False. Jobs are discarded instead of deleted, which also releases their slots and keys."""
+        """Return False. Jobs are discarded instead of deleted, which frees their concurrency slots and uniqueness keys."""
         return False
 
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest | None = None) -> bool:
@@ -140,7 +141,7 @@ class PgbusAdmin(ModelAdmin):
     @within_bounds
     def history_view(self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the admin log entries of one row."""
-        # Django's own check comes late and reveals whether the row exists.
+        # Check the permission first. Django checks it only after loading the row, which reveals whether the row exists.
         if not self.has_view_permission(request):
             raise PermissionDenied
         return super().history_view(request, object_id, extra_context)

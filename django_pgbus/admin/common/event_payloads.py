@@ -51,7 +51,9 @@ def headers(stored: str, handler: Handler | None) -> str:
         if handler is None:
             return pretty({key: value if key in TRACE_HEADERS else shape(value) for key, value in carried.items()})
         return pretty(masked(dict(carried), handler.policy.sensitive))
-    except (InvalidPayload, RecursionError):  # payload() shows the raw stored string instead, if that is safe.
+    except (InvalidPayload, RecursionError):
+        # The stored event cannot be parsed. Show no headers; payload() shows the raw string if it cannot contain
+        # secrets.
         return ""
 
 
@@ -61,7 +63,7 @@ def attempts(errors: Any, stored: str, handler: Handler | None) -> list[FailedAt
 
 
 def why_skipped(note: str) -> Text:
-    """Return a sentence that explains why a delivery was skipped."""
+    """Return a sentence that explains why the handler was not called for this event."""
     return SKIP_REASONS.get(note) or formatting.showable(note)
 
 
@@ -86,12 +88,13 @@ def shape(value: Any) -> Any:
 
 
 def _unreadable(stored: str, handler: Handler | None) -> str:
-    # The payload cannot be parsed, so its sensitive parts cannot be identified.
+    # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located in it.
     return MASK if handler is None or handler.policy.sensitive else formatting.showable(stored, MOST_CHARACTERS)
 
 
 def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:
-    if handler is None or not handler.policy.sensitive:  # Tracebacks were already scrubbed when recorded.
+    if handler is None or not handler.policy.sensitive:
+        # No sensitive keys are known, so show the text as stored. The worker masked secrets before storing it.
         return text
     try:
         body, carried = running.opened(stored)

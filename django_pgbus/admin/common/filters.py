@@ -15,28 +15,28 @@ EVENT_ORDERING = ("-event_id", "-id")
 
 
 class EventsFilter(ChoiceFilter):
-    """Show only event copies. The events page links to this filter."""
+    """Show only the jobs that deliver an event to a handler. The events page links to this filter."""
 
     title = _("kind")
     parameter_name = "kind"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
-        """Return the only choice, "Events". No index covers the opposite choice."""
+        """Return the only choice, "Events". There is no choice for all other jobs, because no index would support it."""
         return [("events", _("Events"))]
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the rows that are event copies."""
+        """Return the jobs that deliver an event to a handler."""
         return queryset.filter(event_id__isnull=False) if value == "events" else queryset.none()
 
 
 class EventFilter(LinkedValueFilter):
-    """Show only the copies of one event. The events page links to this filter."""
+    """Show only the jobs that deliver one event, one per handler. The events page links to this filter."""
 
     title = _("event")
     parameter_name = "event"
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the copies of the event."""
+        """Return the jobs that deliver the event."""
         id = parsed_event(value)
         return queryset.none() if id is None else filter_by_event(queryset, id)
 
@@ -51,7 +51,7 @@ def parsed_event(text: str) -> UUID | None:
 
 def filter_by_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
     """
-    Return the copies of one event.
+    Return the jobs that deliver one event to its handlers.
 
     A range is used instead of equality so that only the event index can provide the sort order, which makes PostgreSQL
     choose that index (see `events/stats_sql.py`).
@@ -60,5 +60,5 @@ def filter_by_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
 
 
 def selects_event_copies(request: HttpRequest) -> bool:
-    """Return whether the request's filters or search term select only event copies."""
+    """Return whether the request's filters or search term select only jobs that deliver events."""
     return bool({"kind", "event"} & request.GET.keys()) or parsed_event(request.GET.get("q", "")) is not None

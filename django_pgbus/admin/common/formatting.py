@@ -12,7 +12,8 @@ from django.utils.translation import gettext, pgettext_lazy
 from django_pgbus.queues.stats import Count
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
-# Translators choose the format. SHORT_DATE_FORMAT suits German (30.11.2026) but is ambiguous in English (11/30/2026).
+# The name of the Django date format used in tables. Translators choose it, because SHORT_DATE_FORMAT suits German
+# (30.11.2026) but is ambiguous in English (11/30/2026).
 TABLE_DATE_FORMAT: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
 NOTHING: Final = "–"  # noqa: RUF001  (a dash, not a minus)
 MIN_SHOWN_FRACTION: Final = 0.0005

@@ -83,7 +83,8 @@ class BoundedPaginator(AnyPaginator):
     def shown(self) -> str:
         """Return the row count for display. Above `LIMIT`, an unfiltered list shows PostgreSQL's estimate."""
         rows: Any = self.object_list
-        # Fetch the estimate even for small tables, so that the number of queries does not depend on the table size.
+        # Fetch PostgreSQL's row estimate even for small tables, so that the number of queries does not depend on the
+        # table size.
         estimate = 0 if rows.query.where else int(ESTIMATE.row(table=rows.model._meta.db_table).number)
         if not self.more:
             return formatting.number(self.found)

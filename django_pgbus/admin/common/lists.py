@@ -21,7 +21,8 @@ from django_pgbus.queues import stats
 
 MAX_QUEUE_CHOICES: Final = 100
 NEWEST_ONLY_NOTICE: Final = _("Only the newest %(number)s were searched. Search by ID to find older ones.")
-NEW_ADMIN_MARKUP: Final = django.VERSION >= (6, 1)  # Django 6.1 styles breadcrumbs and pagination only as HTML lists.
+# Whether templates must render breadcrumbs and pagination as HTML lists, the only form that Django 6.1 styles.
+NEW_ADMIN_MARKUP: Final = django.VERSION >= (6, 1)
 
 
 def id_in(ids: list[int]) -> Func:
@@ -44,7 +45,7 @@ class BoundedChangeList(ChangeList):
     """
 
     def __init__(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
-        # Reject invalid characters early: Django puts the parameters into links before it runs any query.
+        # Reject NUL and lone surrogates here, because Django puts the parameters into links before it runs any query.
         if any(INVALID_CHARACTERS.search(text) for name, values in request.GET.lists() for text in (name, *values)):
             raise IncorrectLookupParameters("unreadable")
         super().__init__(request, *args, **kwargs)

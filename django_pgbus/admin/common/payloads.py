@@ -56,7 +56,7 @@ def arguments(payload: str, task: AnyTask | None) -> str:
         args, kwargs = decode(payload)
         shown = masked(task, args, kwargs)
     except (InvalidPayload, TypeError, ValueError):
-        # The payload cannot be parsed, so its sensitive parts cannot be identified.
+        # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
         return MASK if policy_of(task).sensitive else showable(payload, MOST_CHARACTERS)
     return pretty({"args": shown[0], "kwargs": shown[1]})
 
@@ -82,12 +82,16 @@ def limited_to(stored: str | None) -> SafeString | str:
 
 
 def key_display_name(key: str, stored: str | None) -> str:
-    """Return the display name of a key. The job's constraints hold that name if the key is hashed or contains a secret."""
+    """
+    Return the text to show for a uniqueness or concurrency key.
+
+    If the stored key is hashed or contains a secret, the job's `constraints` column holds a name to show instead.
+    """
     return showable(_constraints(stored).name_of(key))
 
 
 def key_reference(key: str, stored: str | None) -> str:
-    """Return the string that identifies one of the job's keys in a URL without exposing a secret."""
+    """Return the string that identifies a uniqueness or concurrency key in a URL without exposing a secret."""
     return secret_keys.reference(key, _constraints(stored).name_of(key))
 
 
@@ -125,7 +129,7 @@ def last_line(exception: Any, traceback: Any) -> str:
     """Return a one-line summary of an error, such as "ValueError: bad date", from its class name and traceback."""
     name = str(exception or "").rpartition(".")[2]
     lines = [line for line in str(traceback or "").splitlines() if line.strip()]
-    # With a multi-line error message, the exception's name is not on the traceback's last line.
+    # Find the line that starts with the exception's name. It is not the last line if the message has several lines.
     named = next((line for line in reversed(lines) if name and line.lstrip().split(":")[0].endswith(name)), "")
     summary = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
     text = f"{name}: {summary}" if name and summary else name or summary
@@ -166,7 +170,8 @@ def _key_html(key: str, description: str) -> SafeString:
 
 
 def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
-    if task is None or not policy_of(task).sensitive:  # Tracebacks were already scrubbed when recorded.
+    if task is None or not policy_of(task).sensitive:
+        # No sensitive arguments are known, so leave tracebacks as stored. The worker masked secrets before storing them.
         return str
     try:
         return Scrubber(secrets_of(task, *decode(payload)))

@@ -16,7 +16,7 @@ from django.db import DatabaseError
 
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 
-# The timeout per statement. It is short because a page has many sections and refreshes often.
+# The timeout for each SQL statement of a section. It is short because a page has many sections and refreshes often.
 STATEMENT_TIMEOUT_MS: Final = 2_000
 
 logger = logging.getLogger("django_pgbus")

@@ -1,4 +1,9 @@
-"""The Events page: pending, dead and processed events, idempotency claims, subscriptions and unhandled topics."""
+"""
+The Events page.
+
+It shows pending, failed and processed events, subscriptions, topics that no handler subscribes to, and idempotency
+claims (the records that keep a handler from processing an event twice).
+"""
 
 from __future__ import annotations
 
@@ -35,7 +40,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.worker import stats as worker_stats
 
-MAX_ROWS: Final = 15  # per table; the job lists show every row
+MAX_ROWS: Final = 15  # The most rows in each table of this page. The job lists show the rest.
 MAX_SEARCH_LENGTH: Final = 300
 VIEW_CLAIMS: Final = "pgbus.view_processedevent"
 SKIP_REASON_LABELS: Final = {
@@ -69,7 +74,7 @@ class EventsAdmin(KeyDecidingAdmin):
         return self.page(request, "events.html", {**context, **(extra_context or {})})
 
     def _event_context(self, request: HttpRequest, event: UUID, now: Situation) -> dict[str, Any]:
-        """Return the context for one event: its copies (one job per handler) and its idempotency claims."""
+        """Return the context for one event: its jobs (one per handler), and which idempotent handlers have claimed it."""
         copies = visible(self, request, stats.copies(event, stats.MOST_COPIES + 1))
         shown = copies[: stats.MOST_COPIES]
         more = len(copies) > len(shown)
@@ -96,7 +101,7 @@ class EventsAdmin(KeyDecidingAdmin):
             lists = [(_("Finished jobs"), Archived)]
             processed = self._section(request, stats.processed(search, MAX_ROWS + 1), now, lists)
         unrouted = claim_stats.unrouted(search, claim_stats.MOST_TOPICS + 1)
-        # The skip counts cannot be filtered, so hide them during a search.
+        # The numbers of events that handlers skipped as duplicates. They cannot be filtered, so a search hides them.
         skipped = [] if search else [one for one in claim_stats.skipped() if one.number]
         return {
             "cards": [] if search else list(self._cards(request, stats.counts(), skipped)),
@@ -168,6 +173,7 @@ class EventsAdmin(KeyDecidingAdmin):
         }
 
     def _claim(self, request: HttpRequest, claim: ClaimStats, now: Situation) -> dict[str, Any]:
+        """Return the row for an idempotency claim: the record that a handler is processing or has processed an event."""
         if claim.completed_at is not None:
             kind, state = "ready", gettext("completed %(time)s") % {"time": formatting.clock(claim.completed_at)}
         elif claim.silent:
@@ -176,7 +182,8 @@ class EventsAdmin(KeyDecidingAdmin):
                 gettext("unresponsive since %(time)s") % {"time": formatting.clock(claim.leased_until)},
             )
         elif claim.leased_until is None or claim.leased_until < now.pauses.now:
-            # For one lease period after PostgreSQL restarts, an expired lease does not count as unresponsive.
+            # The lease has expired, but the worker is not yet reported as unresponsive: after PostgreSQL restarts,
+            # workers get one lease period to renew their leases.
             kind, state = (
                 "waiting",
                 gettext("lease not renewed since %(time)s") % {"time": formatting.clock(claim.leased_until)},
@@ -191,7 +198,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "kind": kind,
             "state": state,
             "job": str(claim.message_id),
-            # If the job has moved to another table, this page redirects to it.
+            # Link to the page for running jobs, which redirects if the job has since moved to another table.
             "url": self.link(request, Message, "change", quote(claim.message_id)),
             "claimed": formatting.clock(claim.claimed_at),
         }

@@ -18,9 +18,10 @@ from django_pgbus.admin.common import formatting
 WIDTH: Final = 1000
 HEIGHT: Final = 100
 GAP: Final = 0.12  # space between bars, as a fraction of a bar's width
-LABEL_COUNT: Final = 5  # on the time axis
+LABEL_COUNT: Final = 5  # The number of labels on the time axis.
 STEPS: Final = (1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10)  # The y-axis ends at one of these, times a power of ten.
-TIMES: Final = (0.01, 0.05, 0.1, 0.5, 1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)  # seconds
+# Round durations, in seconds, at which the y-axis of a duration chart can end.
+TIMES: Final = (0.01, 0.05, 0.1, 0.5, 1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)
 
 Tick = Callable[[datetime], str]  # formats a label on the time axis
 
@@ -96,6 +97,7 @@ def _chart(
     scale: Sequence[str],
     format_value: Callable[[float], str],
 ) -> dict[str, Any]:
+    """Return a chart's template context: `shapes` plus the legend, axis labels, tooltips and table of values."""
     cells = [[formatting.NOTHING if value is None else format_value(value) for value in one.values] for one in series]
     rows = [
         {"at": formatting.clock(at), "cells": list(row_cells)}

@@ -112,6 +112,7 @@ class InsightsAdmin(PgbusAdmin):
 
 
 def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
+    """Yield the summary cards: number of runs, failure rate, run time and wait percentiles, and any other outcomes."""
     per_minute = {"number": formatting.decimal(runs.number * MINUTE / window.seconds)}
     yield {
         "label": ngettext("run", "runs", runs.number),

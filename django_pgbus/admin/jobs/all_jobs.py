@@ -62,8 +62,10 @@ TABLE_LABELS: Final[dict[str, Text]] = {
     stats.DEAD: _("dead letters"),
 }
 PER_PAGE: Final = 50
-PER_TABLE_TIMEOUT_MS: Final = 1_000  # The timeout for each table after the combined query has timed out.
-COMBINED_LIST_PARAMS: Final = frozenset({"q", "below"})  # Any other parameter is a filter of the messages table.
+# If the query over all job tables times out, each table is queried separately with this timeout.
+PER_TABLE_TIMEOUT_MS: Final = 1_000
+# The query parameters of the combined list. Any other parameter selects Django's list of ready and running jobs.
+COMBINED_LIST_PARAMS: Final = frozenset({"q", "below"})
 ACTION_ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
 ACTION_LABELS: Final[dict[str, Text]] = {
     "run_now": _("Run selected jobs now"),
@@ -133,6 +135,7 @@ class AllJobsAdmin(BaseJobAdmin):
     # --- the list -----------------------------------------------------------------------------------------
 
     def _list(self, request: HttpRequest) -> HttpResponse:
+        """Render one page of the combined list: the newest jobs, or those that match the search."""
         search = parsed_text(request.GET, "q")
         places = [place for place in stats.OPEN if self.link(request, MODELS[place])]
         below = parsed_id(request.GET.get("below", "")) or stats.NEWEST_OF_ALL
@@ -163,6 +166,11 @@ class AllJobsAdmin(BaseJobAdmin):
         return JobPage(ids=ids[:PER_PAGE], notes=notes, below=ids[PER_PAGE - 1] if len(ids) > PER_PAGE else None)
 
     def _searched(self, request: HttpRequest, places: Sequence[str], search: str, below: int) -> JobPage:
+        """
+        Return the page of jobs that match a job id, an event id, a key, or part of a task path or topic.
+
+        `places` names the job tables to search. The page starts below the job id `below`.
+        """
         if (pk := parsed_id(search)) is not None:
             return JobPage(ids=[pk], notes=[])
         if (event := parsed_event(search)) is not None:
@@ -186,7 +194,7 @@ class AllJobsAdmin(BaseJobAdmin):
         )
 
     def _at_key(self, request: HttpRequest, search: str) -> AtKey:
-        """Return the jobs and batches that hold or wait for a key, limited to those that the user may view."""
+        """Return the jobs and batches that hold or wait for a uniqueness or concurrency key, if the user may view them."""
         user: Any = request.user
         found = stats.at_key(secret_keys.resolve(search), PER_PAGE)
         unique = user.has_perm("pgbus.view_uniquenesskey")
@@ -219,6 +227,7 @@ class AllJobsAdmin(BaseJobAdmin):
             yield {"text": text % text_values, "url": locks}
 
     def _rows(self, request: HttpRequest, found: JobPage) -> Iterator[dict[str, Any]]:
+        """Yield a template row for each job on the page, with its status and the reason for it."""
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
         jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
         now = job_status.situation()
@@ -265,6 +274,7 @@ class AllJobsAdmin(BaseJobAdmin):
         return found
 
     def _handle_selection(self, request: HttpRequest, name: str) -> HttpResponse:
+        """Show the confirmation page for the action called `name` or, once confirmed, run it on each table's jobs."""
         table_actions = self._actions_by_table(request, name)
         if not any(table_actions.values()):
             raise PermissionDenied
@@ -298,6 +308,7 @@ class AllJobsAdmin(BaseJobAdmin):
         selections: Sequence[TableSelection],
         not_applicable: int,
     ) -> HttpResponse:
+        """Render the confirmation page, which also counts the selected jobs to which the action does not apply."""
         jobs = [job for one in selections for job in one.jobs]
         warnings = dict.fromkeys(str(one.action.warning) for one in selections)
         first = selections[0].action
@@ -357,7 +368,7 @@ def _already_ended_message(number: int) -> str:
 
 
 def _topic(job: Job) -> Text:
-    """Return the topic of an event copy, or "" for a task's job."""
+    """Return the topic of the event that the job delivers, or "" if the job runs a task."""
     if not job_labels.of_event(job):
         return ""
     return _("without a topic") if job.topic is None else formatting.showable(job.topic)

@@ -1,4 +1,9 @@
-"""The base class of the job pages: ready and running, delayed, parked, finished and dead letters."""
+"""
+The base class of the job pages, one for each table that a job can be in.
+
+The tables hold ready and running jobs, delayed jobs, parked jobs (waiting for a concurrency slot or a uniqueness key),
+finished jobs and dead letters.
+"""
 
 from __future__ import annotations
 
@@ -55,14 +60,14 @@ MOST_OF_A_DESCRIPTION: Final = 200
 
 
 class BatchFilter(LinkedValueFilter):
-    """Show only the members of one batch. The batch's page links to this filter."""
+    """Show only the jobs of one batch. The batch's page links to this filter."""
 
     title = _("batch")
     parameter_name = "batch"
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """
-        Return the batch's members.
+        Return the batch's jobs.
 
         A range is used instead of equality so that only the batch index can provide the sort order, which makes
         PostgreSQL choose that index (see `batches/stats_sql.py`).
@@ -75,7 +80,8 @@ class BaseJobAdmin(EventCopiesAdmin):
     """The admin page for one job table. The URL of a job that has moved to another table redirects there."""
 
     heavy: ClassVar[tuple[str, ...]] = ("payload", "errors", "constraints")
-    may_hold_locks: ClassVar[bool] = True  # False for jobs that have ended, which hold no slots or keys.
+    # Whether jobs in this table can hold concurrency slots or uniqueness keys. False for jobs that have ended.
+    may_hold_locks: ClassVar[bool] = True
     search_fields = ("id",)  # Makes Django show the search box; get_search_results() does the search.
     search_help_text = _("A job ID, an event ID, or part of a task path or topic")
     sortable_by: ClassVar[tuple[str, ...]] = ("job",)
@@ -84,12 +90,12 @@ class BaseJobAdmin(EventCopiesAdmin):
     # --- the list -----------------------------------------------------------------------------------------
 
     def searches_text(self, term: str) -> bool:
-        """Return whether the term is part of a path or topic. Unlike ids, these are not indexed."""
+        """Return whether the search term must be matched against task paths and topics, which are not indexed."""
         term = term.strip()
         return bool(term) and parsed_id(term) is None and parsed_event(term) is None
 
     def get_ordering(self, request: HttpRequest) -> Any:
-        """Return the ordering. Batch members and event copies are listed newest first, to match their indexes."""
+        """Return the ordering. A batch's jobs and jobs that deliver events come newest first, to match their indexes."""
         if str(BatchFilter.parameter_name) in request.GET:
             return ("-batch_id", "-id")
         return EVENT_ORDERING if selects_event_copies(request) else super().get_ordering(request)
@@ -122,7 +128,7 @@ class BaseJobAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("task"))
     def task_path(self, obj: Any) -> SafeString:
-        """Return the task's path, with a warning if it cannot be imported, and the topic if the job is an event copy."""
+        """Return the task's path, with a warning if it cannot be imported, and the topic if the job delivers an event."""
         shown = shown_path(obj.task)
         if obj.found_task is None:
             shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
@@ -270,7 +276,7 @@ class BaseJobAdmin(EventCopiesAdmin):
         return missing
 
     def current_url(self, request: HttpRequest, pk: Any) -> str:
-        """Return the URL of the page that currently shows the job, or "" if the user cannot view one."""
+        """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
         found = lifecycle.find(pk)
         return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
 

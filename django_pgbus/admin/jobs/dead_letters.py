@@ -31,7 +31,8 @@ from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
 
-MAX_REPORTED_REJECTIONS: Final = 10  # The number of failed redrives that get an individual message.
+# If dead letters cannot be requeued, this many get a message each. The rest are only counted.
+MAX_REPORTED_REJECTIONS: Final = 10
 MAX_KEY_CHARACTERS: Final = 200
 
 

@@ -34,31 +34,32 @@ from django_pgbus.events.stats import MOST_COPIES, Copy
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
-# Maps a task field to the fields that replace it for an event copy. A handler's return value is not stored.
+# Maps a field of the detail page to the fields shown instead if the job delivers an event. The result has no
+# replacement, because a handler's return value is not stored.
 EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
 
 
 def is_copy(row: Any) -> bool:
-    """Return whether the row is an event copy. A row inserted without `publish` may lack its event id or its topic."""
+    """Return whether the job delivers an event. A row inserted without `publish` may lack its event id or its topic."""
     return row.event_id is not None or row.topic is not None
 
 
 def standing(copy: Copy, situation: Situation) -> Standing:
-    """Return the status of an event copy in any job table."""
+    """Return the status of a job that delivers an event, whichever table it is in."""
     if copy.place in {"dead", "done"}:
         return job_labels.ended(copy.state, copy.note if copy.place == "done" else copy.reason, copy.attempts)
     return job_status.standing(copy, situation)
 
 
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
-    """Return the copies that are in tables the user may view."""
+    """Return those of an event's jobs that are in tables the user may view."""
     return [copy for copy in copies if page.link(request, TABLES[copy.place])]
 
 
 def copy_rows(
     page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], situation: Situation
 ) -> list[dict[str, Any]]:
-    """Return template rows for a table of copies. Links and buttons are included only if the user has permission."""
+    """Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission."""
     handlers = {path: handler_at(path) for path in {copy.task for copy in copies}}
     rows = []
     for copy in copies:
@@ -89,7 +90,7 @@ def copy_rows(
 
 
 def _due(copy: Copy, handler: Any) -> str:
-    """Return when a delayed copy is due and, for a retry, the number of the next attempt."""
+    """Return when an event's delayed job is due and, for a retry, the number of the next attempt."""
     if copy.due_at is None:
         return ""
     due = gettext("due %(time)s") % {"time": formatting.clock(copy.due_at)}
@@ -108,10 +109,10 @@ def _action_buttons(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[
 
 
 class EventCopiesAdmin(JobActionAdmin):
-    """Add the event's fields to the detail page of a job that is an event copy."""
+    """Add the event's fields to the detail page of a job that delivers an event to a handler."""
 
     def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
-        """Adapt a job's fieldsets to an event copy: replace the task fields by event fields, and drop the result."""
+        """Adapt the fieldsets to a job that delivers an event: replace task fields by event fields, and drop the result."""
         once = ("counts_once",) if obj.constraints is not None else ()
         headers = ("headers_text",) if event_payloads.headers(obj.payload, obj.found_task) else ()
         event = {"fields": ("topic_text", *once, "event_text", "handler_path", "payload_text", *headers)}
@@ -130,7 +131,7 @@ class EventCopiesAdmin(JobActionAdmin):
         return [(_("Event"), event), *others]
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the other copies of the same event to the context."""
+        """Add to the context the jobs that deliver the same event to other handlers."""
         job: Any = context["original"]
         if job.event_id is None:
             return

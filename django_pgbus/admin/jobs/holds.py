@@ -1,4 +1,4 @@
-"""The table of locks on a job's detail page: the slots and uniqueness keys that the job holds or waits for."""
+"""The locks table on a job's detail page: the concurrency slots and uniqueness keys that the job holds or waits for."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from django_pgbus.queues.models import Message
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness.models import UniquenessKey
 
-MAX_LISTED_LOCKS: Final = 20  # The maximum number of slots, and of keys, that are listed.
+MAX_LISTED_LOCKS: Final = 20  # The most concurrency slots, and the most uniqueness keys, that a job's page lists.
 UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
 
@@ -36,8 +36,10 @@ def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str
 
 
 def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
+    """Yield a row for each concurrency slot that the job holds or, if it waits for one, for each taken slot of its key."""
     waits = isinstance(job, BlockedExecution) and job.waits_for == BlockedExecution.WaitsFor.SEMAPHORE
-    # Fetch the holding job's lease too. It expires before the slot's lease, so it shows an unresponsive worker sooner.
+    # Also fetch the lease of the job that holds each slot. It expires before the slot's own lease, so it reveals an
+    # unresponsive worker sooner.
     lease = Message.objects.filter(pk=OuterRef("message_id")).values("leased_until")
     slots = Slot.objects.using(database()).annotate(job_leased_until=Subquery(lease))
     mine = slots.filter(key=job.key).order_by("ordinal") if waits else slots.filter(message_id=job.pk)
@@ -62,7 +64,7 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
 
 
 def _until(slot: Any, now: datetime) -> str:
-    """Describe how long a slot is held and, if its holder's lease has expired, when that happened."""
+    """Describe how long a concurrency slot is held and, if the lease of the job holding it has expired, when it did."""
     if slot.leased_until is None:
         return gettext("reserved until the job runs")
     if slot.job_leased_until is not None and slot.job_leased_until < now:
@@ -72,6 +74,7 @@ def _until(slot: Any, now: datetime) -> str:
 
 
 def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
+    """Yield a row for each uniqueness key that the job holds, or for the key that it waits for and who holds that."""
     waits = isinstance(job, BlockedExecution) and job.waits_for == BlockedExecution.WaitsFor.KEY
     keys = UniquenessKey.objects.using(database())
     mine = keys.filter(key=job.key) if waits else keys.filter(message_id=job.pk).exclude(strategy=UNTIL_FINISHED)

@@ -54,7 +54,8 @@ def why(job: Job, status: Standing, code: Any) -> str:
             if job.waits_for == "key"
             else gettext("Parked for a slot of the key")
         )
-    if status.reason is job_status.NO_CODE:  # Keep it short in the list; the detail page has the full text.
+    if status.reason is job_status.NO_CODE:
+        # The task cannot be imported. The list gives a short reason, and the detail page has the full text.
         return gettext("Its code cannot be imported. It may have been renamed or removed, or is not deployed here yet.")
     return str(status.reason)
 
@@ -70,7 +71,7 @@ def next_attempt(job: Any, code: Any) -> str:
 
 
 def key(job: Job) -> str:
-    """Return the shortened display name of the key that a parked job waits for."""
+    """Return the shortened name of the concurrency or uniqueness key that the job is waiting for."""
     return (
         formatting.shortened(payloads.key_display_name(job.key, job.constraints), MAX_KEY_CHARACTERS) if job.key else ""
     )
@@ -95,7 +96,7 @@ def when(job: Job, now: datetime) -> tuple[str, str]:
 
 
 def of_event(job: Any) -> bool:
-    """Return whether the job is an event copy."""
+    """Return whether the job delivers an event to a handler, rather than running a task."""
     return job.event_id is not None or job.topic is not None
 
 

@@ -24,8 +24,9 @@ from django_pgbus.diagnostics.job_status import Standing
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction import secret_keys
 
-MAX_KEY_CHARACTERS: Final = 60  # The length of a key in the change list.
-PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")  # The order of promotion.
+MAX_KEY_CHARACTERS: Final = 60  # The change list truncates longer keys.
+# The order in which waiting jobs are moved to their queue when a slot or key becomes free.
+PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")
 
 
 class WaitsForFilter(ChoiceFilter):
@@ -84,13 +85,13 @@ class ParkedAdmin(BaseJobAdmin):
         return self.may(request, DISCARD)
 
     def get_ordering(self, request: HttpRequest) -> Any:
-        """List the longest wait first. For a single key use promotion order, and for a batch list the newest first."""
+        """List the longest wait first. List one key's jobs in the order they will get it, and a batch's newest first."""
         if "batch" in request.GET:
             return super().get_ordering(request)
         return PROMOTION_ORDER if {"key", "waits_for"} <= request.GET.keys() else ("parked_at",)
 
     def standing(self, row: Any) -> Standing:
-        """Return the status of a parked job."""
+        """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
         return job_status.with_code(job_status.parked(row, row.situation), has_code=row.found_task is not None)
 
     def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
@@ -126,7 +127,7 @@ class ParkedAdmin(BaseJobAdmin):
 
     @admin.display(description=_("parked for"), ordering="parked_at")
     def waited(self, obj: Any) -> SafeString:
-        """Return how long the job has been parked, with the start time below."""
+        """Return how long the job has waited for its slot or key, with the start time below."""
         return format_html(
             '{}<br><span class="pgbus-quiet">{}</span>',
             formatting.between(obj.parked_at, obj.situation.pauses.now),
@@ -135,7 +136,7 @@ class ParkedAdmin(BaseJobAdmin):
 
     @admin.display(description=_("parked since"))
     def since(self, obj: Any) -> str:
-        """Return when the job was parked and how long ago that was."""
+        """Return when the job began to wait for its slot or key, and how long ago that was."""
         waited = (obj.situation.pauses.now - obj.parked_at).total_seconds()
         return gettext("%(time)s, for %(age)s") % {
             "time": formatting.moment(obj.parked_at),
@@ -144,7 +145,7 @@ class ParkedAdmin(BaseJobAdmin):
 
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:
-        """Return the earliest time at which the job can be promoted, if it has one."""
+        """Return the earliest time at which the job may be moved to its queue, if it has one."""
         return formatting.clock(obj.due_at) or self.get_empty_value_display()
 
 

@@ -16,7 +16,7 @@ from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import stats
 
-QUICK_TIMEOUT_MS: Final = 2_000  # If counting takes longer, the tabs are shown without counts.
+QUICK_TIMEOUT_MS: Final = 2_000  # If counting the jobs takes longer, the tabs are shown without counts.
 ALL: Final = "all"
 TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
     (ALL, _("All"), Message, {}),

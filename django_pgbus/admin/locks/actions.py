@@ -1,8 +1,8 @@
 """
-Admin actions on one key: release its slots, discard its parked jobs, or discard a uniqueness lock.
+Admin actions on one key: release its concurrency slots, discard the jobs waiting for them, or free a uniqueness key.
 
 A key may contain any character, so it is passed in the confirmation page's query string instead of its path. Hidden
-form fields record what the operator saw, so that later arrivals are not affected.
+form fields record what the operator saw, so that jobs that arrive later are not affected.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from django_pgbus.uniqueness.stats import LockStats
 
 
 class Release(KeyDecision):
-    """Release the slots of a key. A running job loses its slot only if the operator confirmed that specific run."""
+    """Release the slots of a concurrency key. A running job loses its slot only if the operator confirmed that run."""
 
     name = "release"
     permissions = ("pgbus.view_semaphore", "pgbus.release_slot")
@@ -53,7 +53,7 @@ class Release(KeyDecision):
         return found if found and found.slots else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
-        """Return the confirmation texts, with a stronger warning if a slot holder is running."""
+        """Return the confirmation texts, with a stronger warning if a job that holds a slot is running."""
         slots, running = found.slots.number, len(found.leased)
         number = {"number": formatting.count(found.slots)}
         button = ngettext("Release %(number)s slot", "Release %(number)s slots", slots) % number
@@ -120,7 +120,7 @@ class Release(KeyDecision):
 
 
 class DiscardParked(KeyDecision):
-    """Discard the jobs that are parked for a slot of a key, up to the highest id at the time of confirmation."""
+    """Discard the jobs that wait for a slot of a concurrency key, except those newer than the confirmation page."""
 
     name = "discard_parked"
     permissions = ("pgbus.view_semaphore", "pgbus.discard_parked")
@@ -128,12 +128,12 @@ class DiscardParked(KeyDecision):
     gone = _("Nothing was changed: no job is parked for this key any more.")
 
     def find(self, query: QueryDict) -> KeyStats | None:
-        """Return the key's statistics if any job is parked for it."""
+        """Return the key's statistics if any job is waiting for one of its slots."""
         found = _concurrency_key(query)
         return found if found and found.parked else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
-        """Return the confirmation texts, which include the number of parked jobs."""
+        """Return the confirmation texts, which include the number of waiting jobs."""
         number = {"number": formatting.count(found.parked)}
         many = found.parked.number
         return {
@@ -168,7 +168,7 @@ class DiscardParked(KeyDecision):
 
 
 class DiscardLock(KeyDecision):
-    """Release a uniqueness key if the job or batch that was shown still holds it. The holder is not changed."""
+    """Release a uniqueness key if the job or batch shown to the operator still holds it. The job or batch is unchanged."""
 
     name = "discard_lock"
     permissions = ("pgbus.view_uniquenesskey", "pgbus.discard_lock")
@@ -209,7 +209,7 @@ class DiscardLock(KeyDecision):
         }
 
     def carry_out(self, found: LockStats, form: QueryDict, log: Log) -> Iterator[Told]:
-        """Release the key, and promote the jobs that wait for it after the commit."""
+        """Release the key. After the commit, jobs that were waiting for it can move to their queue."""
         job = {"id": found.message}
         log_text = gettext("The lock that job %(id)s held was discarded.")
         done = gettext("The lock of job %(id)s was discarded.")
@@ -249,7 +249,7 @@ def _concurrency_key(query: QueryDict) -> KeyStats | None:
 
 
 def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
-    """Parse "id:delivery,..." into (job id, delivery number) pairs, and skip invalid items."""
+    """Parse "id:delivery,..." into pairs, skipping invalid items. The delivery number identifies one run of the job."""
     pairs = (part.partition(":") for part in text.split(","))
     return frozenset((int(id), int(delivery)) for id, _, delivery in pairs if parsed_id(id) and parsed_id(delivery))
 

@@ -1,4 +1,4 @@
-"""The locks page: uniqueness and concurrency keys, with their holders, waiting jobs and action buttons."""
+"""The locks page: uniqueness and concurrency keys, the jobs that hold or wait for them, and action buttons."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
 
-MAX_KEY_CHARACTERS: Final = 120  # The length of a key in the tables. Confirmation pages show the whole key.
+MAX_KEY_CHARACTERS: Final = 120  # The tables truncate longer keys. Confirmation pages show the whole key.
 VIEW_LIMITED: Final = "pgbus.view_semaphore"
 VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
 HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
@@ -151,6 +151,7 @@ class LocksAdmin(KeyDecidingAdmin):
         yield {"number": formatting.count(totals.at_limit), "label": at_limit}
 
     def _limited_row(self, request: HttpRequest, key: KeyStats, *, release: bool, discard: bool) -> dict[str, Any]:
+        """Return the template row for a concurrency key. `release` and `discard` say which actions the user may run."""
         reference = secret_keys.reference(key.key, key.name)
         of_key = {"key": reference}
         more = key.slots.number - len(key.holders)
@@ -186,7 +187,7 @@ def _label(strategy: str) -> str:
 
 
 def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
-    """Yield a label and a colour `kind` for each state of the key's slot holders: running, waiting or unresponsive."""
+    """Yield a label and a colour for each state of the jobs that hold the key's slots: running, waiting or unresponsive."""
     number = {"number": formatting.number(key.beating), "time": formatting.clock(key.beating_until)}
     if key.beating == 1:
         yield {"kind": "running", "text": gettext("running, leased until %(time)s") % number}

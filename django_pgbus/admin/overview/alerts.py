@@ -25,7 +25,7 @@ from django_pgbus.worker.stats import WorkerStats
 Pages = Mapping[type[Model], str]
 Alert = dict[str, str]
 
-MAX_WARNINGS_PER_KIND: Final = 4  # The tables and linked pages show the rest.
+MAX_WARNINGS_PER_KIND: Final = 4  # The most warnings about one kind of problem. The linked pages show the rest.
 DATABASE_ANCHOR: Final = "#pgbus-database"
 
 
@@ -105,8 +105,8 @@ def _unserved_queue_alerts(
 
 def _last_inactive_worker(workers: Sequence[WorkerStats], matches: Callable[[WorkerStats], bool]) -> WorkerStats | None:
     """Return the stopped, draining or unresponsive worker with the latest heartbeat among those that match."""
-    gone = [worker for worker in workers if not worker.takes_jobs and matches(worker)]
-    return max(gone, key=lambda worker: worker.beat_at, default=None)
+    inactive = [worker for worker in workers if not worker.takes_jobs and matches(worker)]
+    return max(inactive, key=lambda worker: worker.beat_at, default=None)
 
 
 def _worker_alerts(pages: Pages, workers: Sequence[WorkerStats]) -> Iterator[Alert]:
@@ -169,6 +169,7 @@ def _schedule_alerts(pages: Pages, counts: Mapping[str, int]) -> Iterator[Alert]
 
 
 def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
+    """Yield alerts for halted consumer groups, paused consumer groups and dead letters in streams."""
     if alarms is None:
         return
     url = pages[StreamLog]

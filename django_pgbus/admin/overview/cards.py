@@ -45,7 +45,9 @@ def cards(pages: Pages, found: Found) -> Cards:
         retrying = None if delays is None else sum((of_queue.retrying for of_queue in delays.values()), Count(0))
         yield _count_card(url, lambda n: ngettext("delayed", "delayed", n), totals.delayed if totals else None)
         yield _count_card(f"{url}?reason=retry", lambda n: ngettext("retrying", "retrying", n), retrying)
-    if url := pages.get(BlockedExecution):  # The card links to Locks, which shows what parked jobs wait for.
+    if url := pages.get(BlockedExecution):
+        # The card for jobs that wait for a concurrency slot or a uniqueness key. It links to the Locks page, which lists
+        # the keys.
         yield _parked(pages.get(Semaphore, url), found.get("parked"))
     if url := pages.get(DeadLetter):
         died = found.get("died")
@@ -90,11 +92,12 @@ def _workers(url: str, situation: Situation | None) -> Card:
 
 
 def _runs(url: str, points: Sequence[Point] | None) -> Cards:
+    """Yield the cards for finished runs per minute and for the failure rate. `points` is None if the query failed."""
     if points is None:
         yield _card(url, gettext("finished per minute"), None)
         yield _card(url, gettext("failures"), None)
         return
-    complete_minutes = points[:-1]  # The current minute is incomplete.
+    complete_minutes = points[:-1]  # Leave out the current minute, whose counts are still growing.
     finished = [point.succeeded + point.failed + point.dead for point in complete_minutes]
     rate = sum(finished[-RATE_WINDOW_MINUTES:]) / RATE_WINDOW_MINUTES
     over = gettext("over the last five minutes")

@@ -79,10 +79,10 @@ def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
         for listed in app["models"]
         if listed.get("admin_url") and listed["model"]._meta.app_label == "pgbus"
     }
-    wanted = {name: part.ask for name, part in PARTS.items() if any(model in pages for model in part.pages)}
-    if not wanted:
+    loaders = {name: part.ask for name, part in PARTS.items() if any(model in pages for model in part.pages)}
+    if not loaders:
         return {}
-    found = read(wanted)
+    found = read(loaders)
     return {
         "now": formatting.clock(timezone.now()),
         "unread": list(_unread(found)),

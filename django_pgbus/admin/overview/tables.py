@@ -30,7 +30,7 @@ Pages = Mapping[type[Model], str]
 Table = dict[str, Any]
 
 MINUTE: Final = 60
-MAX_ROWS: Final = 15  # per table; the linked page lists every row
+MAX_ROWS: Final = 15  # The most rows in each summary table. The linked page lists every row.
 WORST_FIRST: Final = (Health.SILENT, Health.DEAF, Health.DRAINING, Health.BEATING)
 
 
@@ -67,7 +67,7 @@ def _queues(
     """
     Return the queue rows, sorted by name, and the total number of queues.
 
-    If there are too many queues, keep the ones that are paused or unserved with jobs in them, then the longest waits.
+    If there are too many queues, keep those that have jobs but are paused or have no worker, then the longest waits.
     """
     if queues is None or situation is None:
         return None

@@ -66,7 +66,7 @@ def _resume(schedule: Schedule, by: str) -> str:
 def _run(schedule: Schedule, by: str) -> str:
     if task_at(schedule.task) is None:
         raise RefusedError(gettext("No job was enqueued: this server cannot import the task."))
-    # The messages of these errors are not shown, because a key may contain a sensitive argument.
+    # Do not show the text of the errors caught below: it may quote a key that contains a sensitive argument.
     try:
         result = operations.run_schedule(schedule.name)
     except JobNotUnique:
@@ -155,7 +155,8 @@ def action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, act
     except RefusedError as refusal:
         admin.message_user(request, str(refusal), messages.WARNING)
     except Exception as error:
-        # Key functions and signal receivers are the project's code. Their messages may quote a sensitive argument.
+        # Show only the error's class. It may come from the project's own code (a function that computes a key, or a
+        # signal receiver), whose message may quote a sensitive argument.
         kind = type(error).__name__
         logger.error("Admin action %r failed for schedule %r with %s.", action.name, schedule.name, kind)
         admin.message_user(request, gettext("The action failed with %(error)s.") % {"error": kind}, messages.ERROR)

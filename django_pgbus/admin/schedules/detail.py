@@ -24,7 +24,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
     """Return what the template shows about a schedule that has the `state` annotation."""
     task, skips = task_at(schedule.task), read_skips(schedule.skips)
     jobs = JobLinks(admin, request, [schedule.last_job_id, *(skip.job_id for skip in skips)])
-    # The task may have declared an argument sensitive since the error was recorded.
+    # Mask secrets in the stored error again: the task may have declared an argument sensitive since it was recorded.
     schedule.error = payloads.attempts([{"traceback": schedule.error}], schedule.payload, task)[0].traceback
     is_enabled = schedule.state not in {"paused", "removed"}
     facts = [

@@ -1,4 +1,4 @@
-"""The view that adds or edits a run-time schedule."""
+"""The view that adds or edits a schedule that is created at run time rather than declared in code."""
 
 from __future__ import annotations
 
@@ -63,7 +63,8 @@ def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:
         stored = store.lock(name)
         if edited is None and stored is not None:
             raise name_is_taken
-        # The form took the task and the masked values from `edited`, which was read without a lock.
+        # Refuse to save if the schedule has changed since `edited` was read without a lock, because the form took the
+        # task and the values of masked arguments from `edited`.
         if edited is not None and (stored is None or stored.definition != store.definition_of(edited)):
             raise InvalidSchedule(gettext("The schedule was changed or deleted in the meantime. Reload the page."))
         options = {option: form.cleaned_data[option] for option in OPTIONS}

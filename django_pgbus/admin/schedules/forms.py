@@ -1,4 +1,4 @@
-"""The form that adds or edits a run-time schedule."""
+"""The form that adds or edits a schedule that is created at run time rather than declared in code."""
 
 from __future__ import annotations
 
@@ -94,7 +94,8 @@ class ScheduleForm(forms.Form):
     def __init__(self, data: Any = None, *, schedule: Schedule | None = None) -> None:
         super().__init__(data, initial={"timezone": settings.TIME_ZONE})
         self.schedule = schedule
-        self.timing: Timing | None = None  # Set if the timing is valid, even if other fields are not.
+        # The parsed cron expression or interval. It is set if that is valid, even if other fields are not.
+        self.timing: Timing | None = None
         self.has_secrets = False
         self._stored: dict[str, Any] = {"args": [], "kwargs": {}}
         self._shown: dict[str, Any] = {"args": [], "kwargs": {}}
@@ -108,15 +109,17 @@ class ScheduleForm(forms.Form):
         self.initial = {name: getattr(schedule, name) for name in self.fields if name not in self._stored}
         try:
             args, kwargs = payload.decode(schedule.payload)
-        except InvalidPayload:  # The row was edited by hand. The user enters new arguments.
+        except InvalidPayload:
+            # The stored arguments cannot be parsed, as after a manual edit. The user must enter new ones.
             return
         task = task_at(schedule.task)
-        assert task is not None  # why_not_editable() has checked it.
+        assert task is not None  # why_not_editable() has checked that the task can be imported.
         shown_args, shown_kwargs = masked(task, args, kwargs)
         self._stored, self._shown = {"args": args, "kwargs": kwargs}, {"args": shown_args, "kwargs": shown_kwargs}
         self.has_secrets = self._stored != self._shown
         for name, value in self._shown.items():
-            # Half of a surrogate pair cannot be sent as UTF-8. Its backslash escape is valid JSON.
+            # Replace lone surrogates, which cannot be encoded as UTF-8, with backslash escapes. The result is valid
+            # JSON.
             self.initial[name] = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace").decode()
 
     def clean_args(self) -> list[Any]:

@@ -1,4 +1,4 @@
-"""What became of a schedule's last slot, and why slots were skipped."""
+"""What became of a schedule's last scheduled run, and why runs were skipped."""
 
 from __future__ import annotations
 
@@ -60,12 +60,12 @@ class JobLinks:
 
 
 def skip_reason(skip: Skip) -> str:
-    """Return why slots were skipped. A reason from a newer release is shown as it is stored."""
+    """Return why scheduled runs were skipped. An unknown reason, stored by a newer pgbus, is shown unchanged."""
     return str(SKIP_REASONS.get(str(skip.reason), skip.reason))
 
 
 def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
-    """Return the schedule's error, or why its last slot was skipped, or its last job."""
+    """Return the schedule's error, or why its last run was skipped, or its last job."""
     template = '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet pgbus-error">{}</span>'
     if schedule.error:
         return format_html(template, "lost", gettext("error"), payloads.last_line("", schedule.error))

@@ -86,7 +86,7 @@ class ScheduleAdmin(PgbusAdmin):
     def add_view(
         self, request: HttpRequest, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        """Add a run-time schedule."""
+        """Show or save the form that adds a schedule."""
         if not self.has_add_permission(request):
             raise PermissionDenied
         return form_view(self, request) if request.method in METHODS else HttpResponseNotAllowed(METHODS)
@@ -147,25 +147,25 @@ class ScheduleAdmin(PgbusAdmin):
 
     @admin.display(description=_("timing"))
     def timing(self, obj: Any) -> SafeString:
-        """Return the timing in words."""
+        """Return the cron expression or interval in words."""
         return shown_timing(timing_of(obj))
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
-        """Return the state."""
+        """Return the schedule's state as a coloured label."""
         return shown_state(obj.state)
 
     @admin.display(description=_("next run"), ordering="next_slot")
     def next_run(self, obj: Any) -> str:
-        """Return the next slot, unless the schedule is paused or removed."""
+        """Return the time of the next run, unless the schedule is paused or removed."""
         return formatting.NOTHING if obj.state in {"paused", "removed"} else formatting.clock(obj.next_slot)
 
     @admin.display(description=_("last run"))
     def last_run(self, obj: Any) -> str:
-        """Return the slot of the last job."""
+        """Return the time for which the schedule's last job was scheduled."""
         return formatting.clock(obj.last_slot) or formatting.NOTHING
 
     @admin.display(description=_("last outcome"))
     def outcome(self, obj: Any) -> Any:
-        """Return what finish_list() attached."""
+        """Return the outcome of the last run, which finish_list() attached to the row."""
         return obj.last_outcome

@@ -21,7 +21,7 @@ from django_pgbus.schedules.models import Schedule
 LATE_AFTER: Final = timedelta(minutes=1)
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
 
-# The first condition that matches decides. Now() is the database's clock.
+# The SQL expression for a schedule's state. The first condition that matches decides. Now() is the database's clock.
 STATE: Final = Case(
     When(removed_at__isnull=False, then=Value("removed")),
     When(paused_at__isnull=False, then=Value("paused")),

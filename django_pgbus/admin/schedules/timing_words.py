@@ -23,7 +23,7 @@ from django.utils.translation import gettext, ngettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.schedules.timing import EPOCH, Timing
 
-MAX_LISTED: Final = 6  # times of the day, or days of the month
+MAX_LISTED: Final = 6  # The most times of day, or days of the month, that a description lists.
 MINUTES_PER_DAY: Final = 24 * 60
 
 
@@ -44,7 +44,7 @@ def describe(timing: Timing) -> str:
         return _interval(timing.every)
     try:
         cron = CronSim(timing.cron or "", EPOCH)
-    except CronSimError:  # The row was edited by hand.
+    except CronSimError:  # The stored cron expression is invalid, as after a manual edit.
         return ""
     times = sorted(hour * 60 + minute for hour in cron.hours for minute in cron.minutes)
     time_phrase, day_phrase = _times(times), _days(cron)
@@ -100,7 +100,7 @@ def _times(times: list[int]) -> str:
 def _days(cron: Any) -> str | None:
     """Return the days in words: an empty string for every day, None if there is no short description."""
     if not all(isinstance(value, int) and value >= 0 for value in (*cron.days, *cron.weekdays)):
-        return None  # L, LW or #
+        return None  # The expression uses L (last), LW (last weekday) or # (nth weekday).
     days = sorted(cron.days)
     weekdays = sorted({(value - 1) % 7 for value in cron.weekdays})  # Cron counts from Sunday, Django from Monday.
     all_days, all_weekdays = len(days) == 31, len(weekdays) == 7

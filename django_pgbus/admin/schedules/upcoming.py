@@ -21,24 +21,25 @@ from django_pgbus.schedules.timing import Timing
 
 WINDOW: Final = timedelta(hours=24)
 PREVIEWED_SLOTS: Final = 5
-MAX_COUNTED: Final = 100  # slots of one cron expression, which can only be counted by iterating
+# The most upcoming runs that are counted for one cron expression. Counting means iterating over them.
+MAX_COUNTED: Final = 100
 
 
 def timing_of(schedule: Schedule) -> Timing:
-    """Return a row's timing without loading its arguments."""
+    """Return a schedule's cron expression or interval without loading its arguments."""
     return Timing(cron=schedule.cron, every=schedule.every, timezone=schedule.timezone)
 
 
 def next_slots(timing: Timing, now: datetime, limit: int = PREVIEWED_SLOTS) -> list[datetime]:
-    """Return the next slots, or none if the timing is invalid."""
+    """Return the next run times, or none if the cron expression or interval is invalid."""
     try:
         return timing.upcoming(now, limit)
-    except Exception:  # The row was edited by hand, or this host lacks its time zone.
+    except Exception:  # The stored timing is invalid after a manual edit, or this host lacks its time zone.
         return []
 
 
 def shown_slots(timing: Timing) -> list[dict[str, str]]:
-    """Return the next five slots in the current time zone, and in the schedule's if its offset differs."""
+    """Return the next five run times in the current time zone, and in the schedule's if its offset differs."""
     now, rows = store.database_now(), []
     for slot in next_slots(timing, now):
         row = {"time": formatting.moment(slot), "wait": formatting.age((slot - now).total_seconds())}

@@ -34,7 +34,7 @@ from django_pgbus.streams import retry_entries, stats
 from django_pgbus.streams.states import FailedEntry, StreamState
 from django_pgbus.tasks.results import parsed_id
 
-MAX_LOGGED_NAMES: Final = 10  # positions or groups named in one admin log entry
+MAX_LOGGED_NAMES: Final = 10  # The most entry positions, or consumer groups, named in one admin log entry.
 MAX_SELECTED: Final = 1_000
 
 
@@ -241,7 +241,8 @@ def _shown_at(form: QueryDict) -> datetime | None:
 class _ConfirmationRow:
     """A failed entry as listed on the confirmation page."""
 
-    found_task = True  # keeps the template from marking the row as not importable
+    # The confirmation template is shared with jobs, and marks a row as not importable unless this is true.
+    found_task = True
 
     def __init__(self, entry: FailedEntry) -> None:
         self.entry = entry
@@ -273,6 +274,7 @@ def _redrive_confirmation(count: Count, group: str = "") -> dict[str, Any]:
 
 
 def _discard_confirmation(count: Count, group: str = "") -> dict[str, Any]:
+    """Return the confirmation texts for discarding selected entries or, with `group`, that group's dead letters."""
     number = {"number": formatting.count(count), "group": group}
     title = ngettext("Discard %(number)s failed entry?", "Discard %(number)s failed entries?", count.number)
     if group:

@@ -29,7 +29,8 @@ from django_pgbus.streams.states import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 VIEW: Final = "pgbus.view_streamlog"
-MAX_LISTED_GROUPS: Final = 10  # lagging groups named on the confirmation page
+# The most consumer groups that the retention confirmation names as at risk of losing entries.
+MAX_LISTED_GROUPS: Final = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

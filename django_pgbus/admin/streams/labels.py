@@ -16,7 +16,8 @@ from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, Hel
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
 MAX_LISTED_GROUPS: Final = 3
-TRANSACTION_WARNING_SECONDS: Final = 30.0  # Shorter waits for an open transaction are normal and get no warning.
+# Warn if a consumer group has waited this long for an open transaction. Shorter waits are normal.
+TRANSACTION_WARNING_SECONDS: Final = 30.0
 
 REFUSALS: Final[dict[Refusal, Text]] = {
     Refusal.FENCE: _(
@@ -131,19 +132,23 @@ def stream_warnings(stream: StreamState, situation: Situation) -> Iterator[dict[
 
 
 def halt_reason(group: GroupState) -> str:
-    """Return why the group is halted. The template appends the command from `repair()`."""
+    """Return why the consumer group is halted. The template appends the command from `repair_command()`."""
     why = REFUSALS[group.refusal] if group.refusal else ""
     stop = gettext("Stop the group's workers and run:")  # xgettext does not extract messages from f-strings.
     return f"{why} {stop}"
 
 
 def repair_command(stream: str, group: str) -> str:
-    """Return the command that repairs a cursor that does not match its stream."""
+    """Return the command that restarts a consumer group halted because its saved position does not match the stream."""
     return f"pgbus_doctor --repair-cursor {formatting.showable(stream)}/{formatting.showable(group)}"
 
 
 def holds(group: GroupState, situation: Situation) -> list[str]:
-    """Return a sentence for each lease, entry or gap that blocks the group, lowest position first."""
+    """
+    Return a sentence for each thing that keeps the consumer group from advancing, lowest position first.
+
+    That can be a worker's lease on some entries, a failed entry, or a gap in the stream's positions.
+    """
     return [str(BLOCKER_TEXTS[blocker]) % _blocker_params(hold, situation) for blocker, hold in blockers(group)]
 
 

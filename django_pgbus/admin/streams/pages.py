@@ -166,6 +166,7 @@ class StreamsAdmin(KeyDecidingAdmin):
     def _group(
         self, request: HttpRequest, stream: StreamState, group: GroupState, situation: Situation
     ) -> dict[str, Any]:
+        """Return the template row for a consumer group: its status, lag, counts and action buttons."""
         group_url = f"{self.url('change', stream.id)}?{urlencode({'group': group.name})}"
         failed = group.ready + group.running
         return {
@@ -202,11 +203,13 @@ class StreamsAdmin(KeyDecidingAdmin):
                 yield {"label": action.label, "url": self.decide_url(action, **about)}
 
     def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
+        """Return the context for the table of these groups' failed entries, with the actions that the user may run."""
         names = {group.id: group.name for group in groups}
         found = stats.exceptions(names, stats.MOST_LISTED + 1)
         consumers = {group.id: consumer_of(stream.name, group.name, group.handler) for group in groups}
         sensitive = {id for id, consumer in consumers.items() if consumer and consumer.sensitive}
-        # Mask the whole key. The list does not load payloads, so it cannot work out which part is sensitive.
+        # If the consumer declares sensitive fields, mask the entry's whole key. The list does not load payloads, so it
+        # cannot work out which part of the key is sensitive.
         shown = [
             replace(entry, key=MASK) if entry.key and entry.group in sensitive else entry
             for entry in found[: stats.MOST_LISTED]
@@ -248,6 +251,7 @@ class StreamsAdmin(KeyDecidingAdmin):
         }
 
     def _retention(self, request: HttpRequest, stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
+        """Return the context for the retention section: the rule, and the groups that keep entries from being dropped."""
         age = "" if stream.retention is None else formatting.age(stream.retention.total_seconds())
         if stream.retention is None:
             rule = gettext("All entries are kept because this stream has no retention period.")
@@ -304,6 +308,7 @@ class StreamsAdmin(KeyDecidingAdmin):
         return self.page(request, "streams/entry.html", context)
 
     def _entry(self, stream: StreamState, entry: FailedEntry) -> dict[str, Any]:
+        """Return the context for a failed entry's page, with sensitive values masked in its key, payload and traceback."""
         consumer = consumer_of(stream.name, entry.group, entry.handler)
         content = stats.content(stream.id, entry) if stream.has_log else Content(payload=None, appended_at=None)
         kind, state = _state(entry)
@@ -331,6 +336,7 @@ class StreamsAdmin(KeyDecidingAdmin):
 
 
 def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
+    """Yield a stream's summary cards: newest position, entries kept, size, worst lag, retries and dead letters."""
     worst = stream.worst
     yield {"label": _("head"), "number": formatting.number(stream.head)}
     oldest = ""
@@ -372,7 +378,8 @@ def _when(entry: Failed | FailedEntry) -> str:
             return gettext("failed %(time)s") % {"time": formatting.clock(entry.failed_at)} if entry.failed_at else ""
         case "running":
             return gettext("leased until %(time)s") % {"time": formatting.clock(entry.until)} if entry.until else ""
-    if not entry.attempts and not entry.failed_at:  # The entry is waiting for an earlier entry and has no due time.
+    if not entry.attempts and not entry.failed_at:
+        # The entry has not been attempted because it waits for an earlier entry, so it has no due time.
         return ""
     return gettext("due %(time)s") % {"time": formatting.clock(entry.due_at)}
 
@@ -392,8 +399,9 @@ def _lease(lease: LeaseState, group: str, situation: Situation) -> dict[str, Any
 
 
 def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
+    """Return the context for the table of the stream's partitions."""
     shown = parts[:MAX_PARTITIONS_SHOWN]
-    if len(parts) > len(shown):  # The oldest and newest partitions are the most useful to show.
+    if len(parts) > len(shown):  # There are too many to list, so show the oldest and the newest.
         half = MAX_PARTITIONS_SHOWN // 2
         shown = [*parts[:half], *parts[-half:]]
     return {

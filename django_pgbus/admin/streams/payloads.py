@@ -23,13 +23,14 @@ def payload(stored: str, consumer: Consumer | None) -> str:
         body = json.loads(stored)
         return pretty(shape(body) if consumer is None else masked(body, consumer.sensitive))
     except (ValueError, RecursionError):
-        # The payload cannot be parsed, so its sensitive parts cannot be identified.
+        # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
         return MASK if consumer is None or consumer.sensitive else formatting.showable(stored, MOST_CHARACTERS)
 
 
 def traceback(text: str, stored: str | None, consumer: Consumer | None) -> str:
     """Return the traceback with the entry's sensitive values masked, since exception messages often quote them."""
-    if consumer is None or not consumer.sensitive or stored is None:  # The worker already masked it before storing it.
+    if consumer is None or not consumer.sensitive or stored is None:
+        # No sensitive values are known, so show the traceback as stored. The worker masked secrets before storing it.
         return formatting.showable(text, MOST_CHARACTERS)
     try:
         return formatting.showable(without(text, secrets_in(json.loads(stored), consumer.sensitive)), MOST_CHARACTERS)

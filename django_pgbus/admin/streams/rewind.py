@@ -102,7 +102,8 @@ class Rewind(GroupAction):
     def carry_out(self, found: RewindRequest, form: QueryDict, log: Log) -> Iterator[Told]:
         """Rewind the group and write the admin log entry in one transaction."""
         group, position = found.group, _parse_int(form.get("after", ""))
-        if position is None or position != found.position:  # Another user has rewound the group further.
+        if position is None or position != found.position:
+            # The confirmed position is no longer valid, for example because another user has rewound the group further.
             yield gettext("Nothing was changed: the group has not claimed that far."), messages.WARNING
             return
         params = {**group.names, "position": formatting.number(position)}

@@ -10,8 +10,8 @@ SERVER = Statement(
            extract(epoch FROM statement_timestamp())::float8 AS clock
     """
 )
-# Read `reset_val`, the value that a new session of this role gets, because the doctor has changed some settings in its
-# own session.
+# Read PostgreSQL settings. This uses `reset_val`, the value that a new session of this role gets, because the doctor has
+# changed some settings in its own session.
 SETTINGS = Statement(
     sql="""
     SELECT setting.name, setting.reset_val AS value
@@ -20,6 +20,7 @@ SETTINGS = Statement(
     ORDER BY setting.name
     """
 )
+# Read the connection limits and how many connections are in use.
 # A connection limit of -1 means unlimited. `reserved_connections` exists from PostgreSQL 16. Without pg_read_all_stats,
 # the backend_type of other roles' sessions is NULL; a client is then recognized by having both a role and a database.
 CONNECTION_LIMITS = Statement(
@@ -95,7 +96,8 @@ MISSING_PRIVILEGES = Statement(
     LIMIT 2000
     """
 )
-# Used when no pgbus table is visible: PostgreSQL leaves a schema out of the search path if the role lacks USAGE on it.
+# Find schemas with pgbus tables that this role may not use. This explains why no pgbus table is visible, because
+# PostgreSQL leaves a schema out of the search path if the role lacks USAGE on it.
 CLOSED_SCHEMAS = Statement(
     sql="""
     SELECT ours.relnamespace::regnamespace::text AS name
@@ -106,6 +108,7 @@ CLOSED_SCHEMAS = Statement(
     LIMIT 20
     """
 )
+# Find the functions that pgbus needs and this role may not execute.
 # Every role may execute these functions unless that privilege was revoked. The trigger function is not included,
 # because PostgreSQL checks its privilege only when a trigger is created.
 FORBIDDEN_FUNCTIONS = Statement(
@@ -146,7 +149,7 @@ COLUMNS = Statement(
     LIMIT 5000
     """
 )
-# In `columns`, an index expression appears as an empty string.
+# List the indexes of the pgbus tables. In `columns`, an index expression appears as an empty string.
 INDEXES = Statement(
     sql="""
     SELECT ours.relname::text AS table_name,
@@ -211,6 +214,7 @@ APPLIED = Statement(
 
 # --- sequences ----------------------------------------------------------------------------------------
 
+# Read the settings and the last value of the pgbus sequences.
 # `last` is 0 for a sequence that was never used, and NULL for one that the role may not read. The privilege is tested
 # first because reading without it raises an error before PostgreSQL 17.
 SEQUENCES = Statement(

@@ -28,7 +28,7 @@ from django_pgbus.diagnostics.doctor import streams as doctor_streams
 from django_pgbus.diagnostics.doctor.findings import Check, Finding, Findings, Grade
 from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
 
-STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # per SQL statement
+STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # The timeout for each SQL statement that a check runs.
 
 CHECKS: Final[dict[str, Check]] = {
     "database": server.server,

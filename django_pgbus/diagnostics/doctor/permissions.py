@@ -7,7 +7,8 @@ from typing import Any, Final
 from django_pgbus.diagnostics.doctor import catalog_sql as sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
-# Every role may execute these functions by default, but a hardened server may have revoked that privilege.
+# The functions that pgbus calls.
+# Every role may execute them by default, but a hardened server may have revoked that privilege.
 FUNCTIONS: Final = (
     "pg_advisory_unlock",
     "pg_advisory_xact_lock",
@@ -68,6 +69,7 @@ def _lacks(role: str, privileges: str, name: str, kind: str = "") -> Finding:
 
 
 def _relation(role: str, row: Any) -> Findings:
+    """Report a table or sequence on which the role lacks privileges, cannot see all rows or cannot manage partitions."""
     if row.lacking:
         yield _lacks(role, ", ".join(row.lacking), row.name)
     if row.hides_rows:

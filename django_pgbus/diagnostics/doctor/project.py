@@ -15,16 +15,17 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.schedules import registry
 
-# Missing migrations are only a warning in the system checks, so that `migrate` can run. The doctor reports them as a
-# failure, because workers need the migrations.
+# System check warnings that the doctor reports as failures. Missing migrations (W010) are only a warning in the system
+# checks, so that `migrate` can run, but workers need the migrations.
 FAILING_WARNINGS: Final = {"pgbus.W010"}
 APP_LABEL: Final = "pgbus"
-MAX_MODELS_LISTED: Final = 5  # per finding
+MAX_MODELS_LISTED: Final = 5  # The most models that one finding names.
 
 
 def configuration() -> Findings:
     """Run Django's system checks for pgbus settings, database aliases and tasks."""
-    registry.autodiscover(announce=False)  # The checks see only the schedules that have been imported.
+    # Import the modules that declare schedules, because the system checks see only those that have been imported.
+    registry.autodiscover(announce=False)
     yield from from_system_checks("configuration", checks.run_checks(), "the system checks found no issues")
 
 
@@ -49,7 +50,8 @@ def routing() -> Findings:
 
 def _misrouted_models() -> Findings:
     alias = database()
-    first = _route(apps.get_model(APP_LABEL, "Message"))  # The system checks already cover this model's routing.
+    # Compare the other models with Message, whose routing the system checks already verify.
+    first = _route(apps.get_model(APP_LABEL, "Message"))
     elsewhere: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
     for model in apps.get_app_config(APP_LABEL).get_models():
         if (route := _route(model)) not in {first, (alias, alias)}:

@@ -11,7 +11,7 @@ from django_pgbus.tasks.lookup import find_task
 
 SUBJECT: Final = "schedules"
 MAX_LATENESS: Final = timedelta(seconds=60)
-MAX_FINDINGS: Final = 20  # of each kind
+MAX_FINDINGS: Final = 20  # The most schedules reported for each kind of problem.
 
 
 def check() -> Findings:
@@ -47,7 +47,7 @@ def _broken_modules() -> Findings:
 
 
 def _not_stored() -> Findings:
-    """Report schedules that have no row, since no lateness can be measured for them."""
+    """Report schedules that are declared in code but have no database row, which the lateness check cannot see."""
     declared = list(registry.registry.declarations)
     if declared and (missing := sorted(set(declared) - store.find(declared).keys())):
         yield Finding(
@@ -89,7 +89,10 @@ def _missing_tasks() -> Findings:
     for scheduled in stats.run_time_tasks():
         try:
             find_task(scheduled.task)
-        except (Exception, SystemExit) as error:  # Importing runs the project's code.
+        except (
+            Exception,
+            SystemExit,
+        ) as error:  # Importing the task runs the project's code, which can raise anything.
             yield Finding(
                 Grade.FAIL,
                 SUBJECT,

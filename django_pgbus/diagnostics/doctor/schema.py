@@ -132,6 +132,7 @@ def _indexes(model: Any, existing: list[Any]) -> Iterator[Finding]:
 
 
 def _expected_indexes(model: Any) -> Iterator[ExpectedIndex]:
+    """Yield every index that the model needs: for its primary key, fields, `Meta.indexes` and unique constraints."""
     meta, table = model._meta, model._meta.db_table
     editor: Any = connections[database()].SchemaEditorClass(connections[database()], collect_sql=True)
     key = tuple(field.column for field in getattr(meta, "pk_fields", [meta.pk]))
@@ -177,6 +178,7 @@ def _columns_of(model: Any, index: Any) -> tuple[str, ...]:
 
 
 def _constraints(model: Any, existing: list[Any]) -> Iterator[Finding]:
+    """Report the model's check constraints and foreign keys that are missing from the database."""
     table = model._meta.db_table
     ours = [row for row in existing if row.table_name == table]
     editor: Any = connections[database()].SchemaEditorClass(connections[database()], collect_sql=True)
@@ -209,6 +211,7 @@ def _functions() -> Iterator[Finding]:
 
 
 def _unusable(ours: list[Any], indexes: list[Any], constraints: list[Any]) -> Iterator[Finding]:
+    """Report invalid indexes and constraints that were never validated. `ours` lists the pgbus models."""
     known = {index.name for model in ours for index in model._meta.indexes}
     for row in indexes:
         if not row.is_usable:

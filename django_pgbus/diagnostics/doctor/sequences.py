@@ -50,6 +50,7 @@ def _missing(name: str) -> Finding:
 
 
 def _out_of_order(row: Any) -> Iterator[Finding]:
+    """Report the settings that make a sequence return numbers out of order: CACHE, a negative INCREMENT, or CYCLE."""
     grade = Grade.FAIL if row.name == POSITIONS else Grade.WARN
     if row.cache != 1:
         yield Finding(

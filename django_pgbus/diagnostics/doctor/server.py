@@ -17,12 +17,13 @@ from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_WAIT, Listener
 from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.schedules.registry import registry
 
-NEWEST_POSTGRES: Final = 18  # The newest tested version. A system check enforces the oldest.
+# The newest PostgreSQL version that pgbus is tested with. A system check enforces the oldest.
+NEWEST_POSTGRES: Final = 18
 MAX_CLOCK_SKEW_SECONDS: Final = 2.0
 # Connections that a worker process needs in addition to one per job thread: heartbeat, claiming, writing results,
-# moving delayed jobs, sweeps and LISTEN.
+# moving delayed jobs to their queue, periodic maintenance and LISTEN.
 EXTRA_CONNECTIONS_PER_WORKER: Final = 6
-NEARLY_FULL: Final = 0.9  # fraction of a connection limit
+NEARLY_FULL: Final = 0.9  # A connection limit counts as nearly reached at this fraction.
 
 
 def server() -> Findings:

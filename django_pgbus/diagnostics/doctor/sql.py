@@ -125,7 +125,8 @@ TASKS = Statement(
     """
 )
 
-# Includes the partitions of streams. PostgreSQL's statistics may be a few seconds old.
+# Read the row counts and vacuum state of the pgbus tables, including the partitions of streams. PostgreSQL's statistics
+# may be a few seconds old.
 TABLES = Statement(
     sql="""
     SELECT class.relname::text AS name,
@@ -160,6 +161,7 @@ TABLES = Statement(
     """
 )
 
+# List the open transactions and snapshots.
 # Without pg_read_all_stats, sessions of other roles show their transaction ids, but no type, state or times: their
 # `seconds` is NULL.
 TRANSACTIONS = Statement(

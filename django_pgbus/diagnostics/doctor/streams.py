@@ -1,4 +1,4 @@
-"""The check of `pgbus_doctor` for streams, and the cursor repair behind `--repair-cursor`."""
+"""The check of `pgbus_doctor` for streams, and `--repair-cursor`, which restarts a halted consumer group."""
 
 from __future__ import annotations
 
@@ -17,12 +17,14 @@ from django_pgbus.tasks.discovery import autodiscover
 
 MAX_STREAMS: Final = 200
 MAX_LAG_SECONDS: Final = 300.0  # Warn if a group's oldest unhandled entry is older than this.
-MAX_WRITER_AGE_SECONDS: Final = 60.0  # Warn if a group waits for a transaction that is older than this.
+# Warn if a consumer group waits for an uncommitted append whose transaction is older than this.
+MAX_WRITER_AGE_SECONDS: Final = 60.0
 
 
 def check() -> Iterator[Finding]:
     """Check for problems that stop consumer groups or keep old stream entries from being deleted."""
-    autodiscover(announce=False)  # The system checks report modules that cannot be imported.
+    # Import the modules that declare streams and consumers. Import errors are left to the system checks.
+    autodiscover(announce=False)
     known = stats.overview(MAX_STREAMS)
     found = [
         *_logs(known),
@@ -42,6 +44,7 @@ def check() -> Iterator[Finding]:
 
 
 def _logs(known: list[StreamState]) -> Iterator[Finding]:
+    """Report streams that are declared in code but missing from the database, and streams whose table is damaged."""
     existing = {stream.name for stream in known}
     if len(known) < MAX_STREAMS:
         for name in sorted(set(streams) - existing):
@@ -65,8 +68,8 @@ def _logs(known: list[StreamState]) -> Iterator[Finding]:
 
 def _partitions() -> Iterator[Finding]:
     for row in logs_sql.AHEAD.rows():
-        wanted = range((row.head + 1) // row.partition_size, row.head // row.partition_size + partitions.AHEAD + 1)
-        missing = sorted(set(wanted) - set(row.numbers))
+        needed = range((row.head + 1) // row.partition_size, row.head // row.partition_size + partitions.AHEAD + 1)
+        missing = sorted(set(needed) - set(row.numbers))
         if missing:
             yield Finding(
                 Grade.WARN,
@@ -89,6 +92,7 @@ def _refused(known: list[StreamState]) -> Iterator[Finding]:
 
 
 def _groups(known: list[StreamState]) -> Iterator[Finding]:
+    """Report consumer groups that are not declared in code, are paused, have no worker, or are far behind."""
     followed = _followed()
     for stream in known:
         if stream.more_groups:
@@ -176,6 +180,7 @@ def _followed_by(worker: Any) -> list[str]:
 
 
 def _late(name: str, group: GroupState) -> Iterator[Finding]:
+    """Report a consumer group that waits for an old open transaction, or whose oldest entry has waited too long."""
     hold = next(iter(group.holds), None)
     writer = hold.writer if isinstance(hold, HeldByHole) and not hold.proven else None
     if isinstance(hold, HeldByHole) and writer is not None and (writer.seconds or 0.0) > MAX_WRITER_AGE_SECONDS:
@@ -242,7 +247,7 @@ def _pinned(known: list[StreamState]) -> Iterator[Finding]:
 
 
 class CannotRepair(Exception):
-    """Raised when a cursor cannot be repaired. The message gives the reason."""
+    """Raised when `repair_cursor()` cannot restart a consumer group. The message gives the reason."""
 
 
 def repair_cursor(name: str, *, force: bool = False) -> str:
@@ -250,8 +255,8 @@ def repair_cursor(name: str, *, force: bool = False) -> str:
     Make a halted consumer group accept the stream's current table, and return a message that describes the result.
 
     Raise CannotRepair if the group does not exist. Unless `force` is set, also raise it while a running worker consumes
-    the group or holds one of its ranges. That worker may remember which positions were final in the previous table, and
-    could wrongly skip them in the current one.
+    the group or has a lease on some of its entries. That worker may remember which positions could no longer receive an
+    entry in the previous table, and could wrongly skip them in the current one.
     """
     stream, slash, group = name.partition("/")
     if not (stream and slash and group):

@@ -12,7 +12,8 @@ MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = (
     1_000_000  # If a snapshot's age is unknown, warn when it is more than this many transactions old.
 )
 MANY_DEAD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
-# These tables keep free space on each page for updated row versions. A test compares the values with the migrations.
+# The expected fillfactor of the tables that keep free space on each page for updated row versions.
+# A test compares the values with the migrations.
 FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_stream_leases": 50}
 
 
@@ -34,6 +35,7 @@ def tables() -> Findings:
 
 
 def _table(row: Any) -> Findings:
+    """Report a table that has autovacuum turned off, too many dead rows, or an unexpected fillfactor."""
     if row.switched_off:
         yield Finding(
             Grade.FAIL,
@@ -56,14 +58,14 @@ def _table(row: Any) -> Findings:
             "autovacuum_max_workers.",
             row.name,
         )
-    wanted = FILLFACTORS.get(row.name)
-    if wanted is not None and row.fillfactor != wanted:
+    expected = FILLFACTORS.get(row.name)
+    if expected is not None and row.fillfactor != expected:
         yield Finding(
             Grade.WARN,
             "autovacuum",
-            f"{row.name} has fillfactor {row.fillfactor} instead of {wanted}: updated rows may not fit on their "
+            f"{row.name} has fillfactor {row.fillfactor} instead of {expected}: updated rows may not fit on their "
             "page, so updates must write to every index",
-            f"ALTER TABLE {row.name} SET (fillfactor = {wanted}); then run VACUUM FULL at a quiet time, or wait "
+            f"ALTER TABLE {row.name} SET (fillfactor = {expected}); then run VACUUM FULL at a quiet time, or wait "
             "until the existing rows are replaced.",
             row.name,
         )

@@ -14,8 +14,8 @@ from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker.config import Capsule, parse_queues
 
 MAX_BACKLOG_COUNT: Final = 10_000
-TASK_ROWS: Final = 10_000  # The oldest rows of each job table are checked, up to this number.
-MAX_FINDINGS: Final = 20  # for tasks that cannot be imported
+TASK_ROWS: Final = 10_000  # How many of each job table's oldest rows are checked for tasks that cannot be imported.
+MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
 
 
 # --- workers ------------------------------------------------------------------------------------------
@@ -101,7 +101,8 @@ def _served(queue: str, capsules: Iterable[Capsule]) -> bool:
 def _capsules(text: str) -> tuple[Capsule, ...]:
     try:
         return parse_queues(text, threads=1)
-    except ValueError:  # Another version of pgbus may use a different --queues syntax.
+    except ValueError:
+        # The worker's --queues value cannot be parsed. It may run a version of pgbus with a different syntax.
         return ()
 
 
