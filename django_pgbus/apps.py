@@ -73,7 +73,7 @@ def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> N
 
 
 def _forget_registered_levels(**kwargs: Any) -> None:
-    """Clear this process's cache of registered queue levels, because `flush` empties their table and sends post_migrate."""
+    """Forget which (queue, priority) pairs this process has registered, because `flush` empties their table."""
     from django_pgbus.queues import wake
 
     wake.forget_announced()

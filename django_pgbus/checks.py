@@ -92,6 +92,7 @@ def check_database(
 
 
 def _tasks_api() -> Iterator[CheckMessage]:
+    """Check that Django's Task API or its backport is installed, and that TASKS is set."""
     if django.VERSION < (6, 0):
         if find_spec("django_tasks") is None:
             yield Error(
@@ -115,7 +116,7 @@ def _tasks_api() -> Iterator[CheckMessage]:
 
 
 def _handlers() -> Iterator[CheckMessage]:
-    """Import the modules that a worker would import. The checks of their declarations must run after this one."""
+    """Import the modules that a worker would import. Checks of the tasks and handlers in them must run afterwards."""
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
         from django_pgbus.tasks.discovery import autodiscover
 
@@ -202,8 +203,9 @@ def _is_psycopg3() -> bool:
 
 
 def _routing() -> Iterator[CheckMessage]:
+    """Check that the routers send pgbus reads, writes and migrations to the same database alias."""
     model: Any = apps.get_model("pgbus", "Message")
-    wanted, writes, reads = database(), router.db_for_write(model), router.db_for_read(model)
+    alias, writes, reads = database(), router.db_for_write(model), router.db_for_read(model)
     hint = "Add 'django_pgbus.routers.PgbusRouter' as the first entry in DATABASE_ROUTERS."
     if reads != writes:
         yield Error(
@@ -212,19 +214,20 @@ def _routing() -> Iterator[CheckMessage]:
             hint=hint,
             id="pgbus.E005",
         )
-    elif writes != wanted:
+    elif writes != alias:
         yield Error(
-            f"PGBUS['DATABASE'] is {wanted!r}, but the routers send pgbus to {writes!r}.", hint=hint, id="pgbus.E008"
+            f"PGBUS['DATABASE'] is {alias!r}, but the routers send pgbus to {writes!r}.", hint=hint, id="pgbus.E008"
         )
-    if not router.allow_migrate_model(wanted, model):
+    if not router.allow_migrate_model(alias, model):
         yield Error(
-            f"The routers do not allow the pgbus tables to be created on {wanted!r}.",
+            f"The routers do not allow the pgbus tables to be created on {alias!r}.",
             hint=hint,
             id="pgbus.E009",
         )
 
 
 def _listening() -> Iterator[CheckMessage]:
+    """Check that the connection on which workers LISTEN can receive the notifications about new jobs."""
     alias, listen = database(), get_settings().LISTEN_DATABASE
     if listen is None:
         if settings.DATABASES[alias].get("DISABLE_SERVER_SIDE_CURSORS"):
@@ -249,18 +252,19 @@ def _listening() -> Iterator[CheckMessage]:
 
 
 def _connections(alias: str) -> Iterator[CheckMessage]:
+    """Check that the alias has autocommit on, and that its pool has a connection for every job thread."""
     configured = settings.DATABASES[alias]
     pool = configured.get("OPTIONS", {}).get("pool")
     if pool:
         options = pool if isinstance(pool, dict) else {}
         size = options.get("max_size") or options.get("min_size", 4)  # psycopg_pool's default
         # Each job thread can hold one pooled connection. The worker's internal threads bypass the pool.
-        wanted = get_settings().THREADS
-        if size < wanted:
+        threads = get_settings().THREADS
+        if size < threads:
             yield Warning(
-                f"The pool of {alias!r} has at most {size} connections, but a worker process runs {wanted} job "
+                f"The pool of {alias!r} has at most {size} connections, but a worker process runs {threads} job "
                 "threads. Jobs could time out waiting for a connection.",
-                hint=f"Set OPTIONS['pool'] = {{'max_size': {wanted}}} or more, or lower PGBUS['THREADS'].",
+                hint=f"Set OPTIONS['pool'] = {{'max_size': {threads}}} or more, or lower PGBUS['THREADS'].",
                 id="pgbus.W008",
             )
     if configured.get("AUTOCOMMIT") is False:
@@ -287,7 +291,8 @@ def _server(alias: str) -> Iterator[CheckMessage]:
 def _migrations(alias: str) -> Iterator[CheckMessage]:
     from django.db.migrations.loader import MigrationLoader
 
-    # This is only a warning, because an error would stop `migrate` from running. `migrate` itself needs no warning.
+    # Unapplied migrations are a warning, because an error would stop `migrate` from running. Skip the warning when the
+    # command is `migrate` itself.
     if sys.argv[1:2] == ["migrate"]:
         return
     loader = MigrationLoader(connections[alias])

@@ -171,6 +171,7 @@ def _load(declared: dict[str, Any]) -> Settings:
 
 
 def _read(setting: Any, value: Any) -> Any:
+    """Convert and validate the value of one `Settings` field. A kind that ends in "?" also accepts None."""
     kind, low = setting.metadata["kind"], setting.metadata["low"]
     if value is None and (kind.endswith("?") or setting.default is None):
         return None

@@ -7,7 +7,8 @@ from typing import Final
 
 MAX_LENGTH: Final = 100
 
-# reprlib stops early in large and deep containers, and survives a failing __repr__().
+# Formats lists, dicts and other containers. Unlike repr(), reprlib truncates large or deeply nested ones, and tolerates
+# a __repr__() that raises.
 _containers: Final = reprlib.Repr()
 _containers.maxlevel = 3
 _containers.maxstring = _containers.maxother = _containers.maxlong = MAX_LENGTH

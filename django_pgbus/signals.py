@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from django import dispatch
 
-RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver exits
+RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver raises SystemExit
 
 
 class Signal(dispatch.Signal):
@@ -55,7 +55,7 @@ task_dead_lettered = Signal()  # delivery, exception, reason, traceback, exc_inf
 # A job raised Snooze and will run again in `delay` seconds.
 task_snoozed = Signal()  # delivery, delay
 
-# A run lost its lease, so its result was not stored.
+# A job's lease was lost while the job was running, so the result of that run was not stored.
 task_superseded = Signal()  # delivery
 
 # A job exceeded its timeout. `hard` is True if the job did not stop when it was interrupted.
@@ -90,25 +90,27 @@ job_not_unique = Signal()  # task, key, holder, policy
 # A job was dropped at enqueue because its concurrency limit was reached and on_conflict is "discard".
 limit_reached = Signal()  # task, key, limit
 
-# Jobs were parked to wait for a concurrency slot or a uniqueness key.
+# Jobs were set aside (parked) until a concurrency slot or a uniqueness key becomes free.
 jobs_parked = Signal()  # count
 
-# Parked jobs were moved to their queues. Web processes can also send this signal.
+# Jobs that were waiting for a concurrency slot or a uniqueness key were moved to their queues. Web processes can also
+# send this signal.
 jobs_promoted = Signal()  # count
 
 # Concurrency slots were freed because their jobs had no heartbeat for the limit's `duration`.
 holders_presumed_dead = Signal()  # count
 
-# The parked jobs of one key could not be promoted. The next sweep tries again.
+# The jobs that wait for the concurrency or uniqueness key `key` could not be moved to their queues. The next
+# maintenance sweep tries again.
 promotion_failed = Signal()  # key, exception
 
 # A uniqueness key was taken from a job whose lease had expired. That job can no longer store a result.
 key_taken_over = Signal()  # key
 
-# A batch finished. Sent by the process that settled its last job, which can be a web process.
+# A batch finished. Sent by the process that finished or discarded its last job, which can be a web process.
 batch_finished = Signal()  # id, total, succeeded, failed
 
-# An error prevented a batch from finishing. The next sweep tries again.
+# An error prevented a batch from finishing. The next maintenance sweep tries again.
 batch_not_finished = Signal()  # id, exception
 
 # Jobs of a batch no longer exist and were counted as failed.
@@ -128,14 +130,15 @@ event_processed = Signal()  # delivery, seconds
 # A handler failed. `delay` is the number of seconds until the next attempt, or None if there is none.
 event_failed = Signal()  # delivery, exception, delay, traceback, exc_info
 
-# A duplicate delivery was skipped. `reason` is "owned", "completed" or "cached". `age` is the age of the idempotency claim
-# in seconds, or None.
+# An idempotent handler skipped an event that it has already handled or is handling. `reason` is "owned", "completed" or
+# "cached". `age` is the seconds since the handler claimed the event, or None.
 event_skipped = Signal()  # delivery, reason, age
 
-# A delivery was delayed, without counting an attempt, because an earlier delivery may still be running.
+# An idempotent handler's job was delayed, without counting an attempt, because an earlier run for the same event may
+# still be in progress.
 event_waits = Signal()  # delivery, delay
 
-# A delivery took over an idempotency claim, `age` seconds old, from an unresponsive worker.
+# An idempotent handler took over an event that an unresponsive worker had claimed `age` seconds ago.
 claim_taken_over = Signal()  # delivery, age
 
 # An app's handlers, streams, tasks or schedules module could not be imported.
@@ -152,7 +155,7 @@ subscription_removed = Signal()  # handler, patterns, by
 # A stream was created. Sent by the process that created it, before the commit.
 stream_created = Signal()  # stream
 
-# Partitions were created. Sent by the process that needed them, before the commit.
+# Partitions of a stream's table were created. Sent by the process that needed them, before the commit.
 partitions_made = Signal()  # stream, count
 
 # Partitions were dropped because they were past the stream's retention.
@@ -182,16 +185,17 @@ group_accepted = Signal()  # stream, group
 # A consumer group's cursor was reset to match the stream. Sent by the process that repaired it.
 cursor_repaired = Signal()  # stream, group, claimed, committed
 
-# A consumer group handled a range of entries.
+# A consumer group handled a range of consecutive stream entries.
 range_handled = Signal()  # stream, group, entries, failed, seconds
 
-# A range was not committed, because another worker took its lease or the consumer group was rewound.
+# A range of stream entries was not marked as handled, because another worker took its lease or the consumer group was
+# rewound.
 range_lost = Signal()  # stream, group, low, high
 
-# A worker took over a range from a worker that exited or missed its heartbeats.
+# A worker took over a range of stream entries from a worker that exited or missed its heartbeats.
 range_reclaimed = Signal()  # stream, group, low, high, reclaims
 
-# Workers crashed repeatedly on a range, so its `count` entries will be retried one at a time.
+# Workers crashed repeatedly on a range of stream entries, so its `count` entries will be retried one at a time.
 range_taken_apart = Signal()  # stream, group, low, high, count
 
 # An entry failed and will be retried in `delay` seconds. `exception` is the path of the exception class.
@@ -214,16 +218,17 @@ key_broken = Signal()  # handler, position, exception
 
 # --- Schedules ------------------------------------------------------------------------------------------
 
-# A schedule skipped slots up to `slot`. `count` is None if there were too many to count.
+# A schedule skipped its run times (slots) up to `slot`. `count` is None if there were too many to count.
 slots_skipped = Signal()  # name, task, reason, slot, count
 
-# A schedule could not enqueue its job, and will try the slot again. `count` is the number of schedules with this error.
+# A schedule could not enqueue its job, and will retry that run. `count` is the number of schedules with this error.
 schedule_failed = Signal()  # name, task, count, traceback, exc_info
 
 # A schedule was paused, or resumed if `paused` is False. Sent by the process that did it.
 schedule_paused = Signal()  # name, paused, by
 
-# @recurring replaced a run-time schedule of the same name. `task` is the path of the previous task.
+# A schedule declared with @recurring replaced one of the same name that was created at run time. `task` is the path of
+# the previous task.
 schedule_replaced = Signal()  # name, task
 
 # A schedule will not fire, because its module was first imported after the worker had started.
@@ -246,7 +251,7 @@ listener_deaf = Signal()  # no arguments
 # A worker is receiving notifications again.
 listener_hears = Signal()  # no arguments
 
-# This process became the dispatcher, which runs the maintenance sweeps.
+# This process was elected dispatcher: the one worker process that runs the periodic maintenance sweeps.
 elected = Signal()  # worker
 
 # A maintenance sweep finished after processing `count` items.
@@ -286,7 +291,7 @@ repair_failed = Signal()  # worker, count, exception
 # A shutdown was requested. `level` is its urgency (DRAIN, NOW or KILL), and `grace` is in seconds.
 stop_demanded = Signal()  # level, grace
 
-# A process has sent no heartbeat for one lease. `running` lists its job ids, and `stacks` is its stack dump.
+# A process has sent no heartbeat for the duration of a lease. `running` lists its job ids, and `stacks` is its stack dump.
 worker_stalled = Signal()  # name, worker, pid, seconds, running, stacks
 
 # A process was killed because a job did not stop after its timeout. `job` is None for a stream handler.

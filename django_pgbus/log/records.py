@@ -58,7 +58,8 @@ def attempts_run(delivery: Any, exception: BaseException | None) -> int:
     """
     Return how many times a dead-lettered job ran.
 
-    Claiming a job counts an attempt. Without an exception, the job was dead-lettered before that attempt started.
+    The attempt counter goes up when a worker claims the job. A job that was dead-lettered without an exception never
+    started its last attempt, so that attempt is not included.
     """
     attempts: int = delivery.attempts
     return attempts - (exception is None)

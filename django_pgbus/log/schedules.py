@@ -21,7 +21,8 @@ SKIP_REASONS = {
 @line(signals.slots_skipped)
 def _slots_skipped(*, name: str, reason: str, slot: datetime, count: int | None, **kwargs: Any) -> None:
     slots = "the slot" if count == 1 else f"{count or 'many'} slots up to"
-    level = logging.WARNING if reason == "missed" else logging.INFO  # The other reasons are policies at work.
+    # Skips for other reasons are intended by the schedule's options.
+    level = logging.WARNING if reason == "missed" else logging.INFO
     logger.log(level, "Schedule %s skipped %s %s: %s.", name, slots, slot.isoformat(), SKIP_REASONS.get(reason, reason))
 
 

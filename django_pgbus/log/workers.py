@@ -1,4 +1,4 @@
-"""Log lines about worker processes, their connections and sweeps."""
+"""Log lines about worker processes, their database connections and periodic maintenance."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Any
 from django_pgbus import signals
 from django_pgbus.log.records import error_label, line, logger
 
-# Readable names for the `part` values that do not explain themselves. The log field keeps the original value.
+# Readable names for the signal argument `part`, which identifies a worker's thread. They are used only in the message
+# text: the record's `part` field keeps the original value.
 PART_LABELS = {
     "heart": "heartbeat thread",
     "consumer": "job fetch loop",
@@ -101,8 +102,10 @@ def _process_ended(
     *, name: str, pid: int, code: int, ending: str, held: int, restart: float | None, **kwargs: Any
 ) -> None:
     level = logging.WARNING if ending in {"died", "timed out"} else logging.INFO
-    again = "" if restart is None else f" Restarting in {restart:.1f} s."
-    logger.log(level, "Process %s (pid %d) %s, exit code %d, %d jobs held.%s", name, pid, ending, code, held, again)
+    outcome = {"done": "finished", "recycled": "was recycled"}.get(ending, ending)
+    unfinished = f" and left {held} {'job' if held == 1 else 'jobs'} unfinished" if held else ""
+    restarting = "" if restart is None else f" Restarting in {restart:.1f} s."
+    logger.log(level, "Process %s (pid %d) %s with exit code %d%s.%s", name, pid, outcome, code, unfinished, restarting)
 
 
 @line(signals.repair_failed)

@@ -32,7 +32,8 @@ def hook_of(connection: Any, make: Callable[[], H]) -> H:
     savepoints = frozenset(connection.savepoint_ids)
     hooks: dict[Any, tuple[H, frozenset[str], int]] = connection.__dict__.setdefault("_pgbus_hooks", {})
     hook, inside, index = hooks.get(make, (None, savepoints, 0))
-    # The hook's index in the list never changes: a rollback that removes an earlier callback removes this one too.
+    # Look for the hook at the index that it was given in Django's `run_on_commit` list. That index cannot shift,
+    # because a rollback that removes an earlier callback also removes the hook.
     registered = any(
         getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[index : index + 1]
     )

@@ -10,12 +10,14 @@ from typing import Any, Final
 import psycopg
 from psycopg.pq import TransactionStatus
 
-CANCEL_TIMEOUT_SECONDS: Final = 2.0  # for the server to accept a cancel request
-CANCEL_AGAIN: Final = 0.2  # the server ignores a request that arrives before the statement
-CANCEL_FOR: Final = 5.0  # after this, stop trying to cancel the statement
+CANCEL_TIMEOUT_SECONDS: Final = 2.0  # how long to wait for the server to accept a cancel request
+# Seconds between cancel requests. They are repeated because the server ignores one that arrives before the statement.
+CANCEL_AGAIN: Final = 0.2
+CANCEL_FOR: Final = 5.0  # seconds after which no more cancel requests are sent
 CLIENT_CHECK_MS: Final = 100
 
-# The pid check skips sessions behind a connection pooler, where the setting would also affect other clients.
+# Make the server check during a statement whether the client is still connected. Comparing the pids skips sessions
+# behind a connection pooler, where the setting would also affect other clients.
 _CHECK_CLIENT: Final = """
     SELECT set_config('client_connection_check_interval', '%d', false)
     WHERE pg_backend_pid() = %d AND current_setting('client_connection_check_interval') = '0'

@@ -1,4 +1,4 @@
-"""Clean up the database connections that user code leaves open or broken, and contain its failed queries."""
+"""Clean up connections that user code leaves open or broken, and keep its failed queries from aborting a transaction."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def is_left_open(connection: Any) -> bool:
 
 
 def is_changed(connection: Any) -> bool:
-    """Return whether a job has changed the connection's session."""
+    """Return whether a job has changed the state of the connection's session, for example with SET."""
     state = state_of(connection.connection)
     return state is not None and state.changed
 

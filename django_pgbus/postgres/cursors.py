@@ -12,7 +12,8 @@ from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
-MAX_CURSORS: Final = 200  # The cache needs a limit because each stream adds statements with different SQL.
+# The most cursors cached per session. A limit is needed because each stream has its own table, and so its own SQL.
+MAX_CURSORS: Final = 200
 # A cursor keeps its last result in memory, so cursors with larger results are not cached. Creating a cursor costs little
 # compared with reading many rows.
 MAX_CACHED_ROWS: Final = 10

@@ -24,13 +24,13 @@ from django_pgbus.postgres.stall_detection import StallDetector
 
 CHANNEL: Final = "pgbus"
 SELF_TEST_WAIT: Final = 2.0
-# Rounds of the test for a transaction pooler. One is not enough: a busy pooler may assign the same session twice by
-# chance.
+# How many times `_is_transaction_pooled` compares server pids. Once is not enough, because a busy pooler may give a
+# client the same server session twice by chance.
 POOLER_TEST_ROUNDS: Final = 5
 
 
 class Listener:
-    """A database session that listens on the pgbus channel. Only `connected` is thread-safe."""
+    """A database session that listens on the pgbus channel. Other threads may only read `connected`."""
 
     def __init__(self) -> None:
         self._session: psycopg.Connection[Any] | None = None
@@ -147,7 +147,8 @@ def _is_transaction_pooled(one: psycopg.Connection[Any], another: psycopg.Connec
     """Detect a transaction pooler: return whether one client sees two server sessions, or two clients share one."""
     ours, theirs = set(), set()
     for _ in range(POOLER_TEST_ROUNDS):
-        # Query twice. Otherwise a pooler that alternates between two sessions would always give each client the same one.
+        # Read each client's server pid twice. Otherwise a pooler that alternates between two sessions would always give
+        # each client the same one.
         ours |= {_backend(one), _backend(one)}
         theirs.add(_backend(another))
     return len(ours) > 1 or bool(ours & theirs)

@@ -13,10 +13,11 @@ from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, retrying, sqlstat
 
 Item = TypeVar("Item")
 T = TypeVar("T")
-Transition = Callable[[Sequence[Item], str | None], T]  # takes the items and the `lock_timeout` to set
+# A function that updates the given items in one transaction. Its second argument is the `lock_timeout` to set.
+Transition = Callable[[Sequence[Item], str | None], T]
 
-PATIENCE = "100ms"  # for the first try, with all items together
-NO_PATIENCE = "1ms"  # for each single item, after the first try has timed out
+PATIENCE = "100ms"  # the `lock_timeout` when all items are updated in one transaction
+NO_PATIENCE = "1ms"  # the `lock_timeout` when that has timed out, and each item is retried separately
 
 
 def wait_at_most(patience: str | None) -> None:

@@ -16,12 +16,12 @@ from django_pgbus.conf import database
 T = TypeVar("T")
 
 LOCK_NOT_AVAILABLE = "55P03"
-# Serialization failure, deadlock, lock timeout.
+# The SQLSTATEs of a serialization failure, a deadlock and a lock timeout.
 CONFLICTS = frozenset({"40001", "40P01", LOCK_NOT_AVAILABLE})
 MAX_ATTEMPTS = 5
 CONNECTION_ERRORS = (OperationalError, InterfaceError, psycopg.OperationalError, psycopg.InterfaceError)
-# libpq reports a failed login only as text, without a SQLSTATE. A message that is not in English does not match this
-# pattern, and is treated as a temporary outage.
+# Matches the error messages of a failed login, which libpq reports only as text, without a SQLSTATE. A message that is
+# not in English does not match this pattern, and is treated as a temporary outage.
 LOGIN_FAILURE = re.compile(
     r"authentication failed|no password supplied|pg_hba\.conf|(database|role) .* does not exist|no such (database|user)"
     r"|permission denied for database|not permitted to log in|invalid \w+ value"
@@ -43,8 +43,8 @@ def is_connection_loss(error: BaseException) -> bool:
     """Return whether the connection was lost. If so, the statement may or may not have taken effect."""
     state = sqlstate(error)
     if state is not None:
-        # 08: connection exception. 57P: shutdown, start-up or idle session timeout. 25006: the server has become a
-        # standby. 25P03 and 25P04: transaction timeouts. 53300: too many clients.
+        # SQLSTATE 08: connection exception. 57P: shutdown, start-up or idle session timeout. 25006: the server has
+        # become a standby. 25P03 and 25P04: transaction timeouts. 53300: too many clients.
         return state.startswith(("08", "57P")) or state in {"25006", "25P03", "25P04", "53300"}
     return isinstance(error, CONNECTION_ERRORS)
 
@@ -56,7 +56,8 @@ def is_refusal(error: BaseException) -> bool:
 
 def is_server_trouble(error: BaseException) -> bool:
     """Return whether the error is a temporary problem of the server, and not a fault in the statement or its data."""
-    # 53: out of memory or disk. 57: cancelled. 58: I/O error. Internal errors (XX) are excluded: they may be permanent.
+    # SQLSTATE 53: out of memory or disk. 57: cancelled. 58: I/O error. Internal errors (XX) are excluded: they may be
+    # permanent.
     return (sqlstate(error) or "").startswith(("53", "57", "58"))
 
 

@@ -11,11 +11,11 @@ from django_pgbus.postgres.statement import Statement
 
 MAX_STEPS: Final = 1_000_000
 
-# setval() is not atomic with the preceding read: another session could pass the target in between, and its numbers would
-# then be issued twice. A gap of up to `steps` is therefore closed with nextval(), which also needs only the USAGE
-# privilege. setval() is used only for a larger gap, which other sessions cannot use up between two function calls. The
-# advisory lock prevents two concurrent setval() calls. The gap is measured with nextval() because
-# pg_sequence_last_value() is NULL after ALTER SEQUENCE RESTART.
+# Move a sequence forward to a target value. Reading the sequence and then calling setval() is not atomic: another
+# session could pass the target in between, and its numbers would then be issued twice. A gap of up to `steps` is
+# therefore closed with nextval(), which also needs only the USAGE privilege. setval() is used only for a larger gap,
+# which other sessions cannot use up between two function calls. The advisory lock prevents two concurrent setval()
+# calls. The gap is measured with nextval() because pg_sequence_last_value() is NULL after ALTER SEQUENCE RESTART.
 ADVANCE = Statement(
     sql="""
     WITH behind AS MATERIALIZED (

@@ -1,7 +1,8 @@
 """
 Track whether jobs have changed a database session, by reading the statements that they send.
 
-Asking the server would cost every job a round trip. A false positive costs one reconnect.
+A changed session (after SET, for example) is closed, so that it cannot affect the next job. Asking the server about
+changes would cost every job a round trip, whereas wrongly assuming a change costs only one reconnect.
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ from typing import Any, Final
 
 from django_pgbus.postgres.cancelling import is_running
 
-MAX_CACHED_CHARACTERS: Final = 8192  # longer statements are analysed each time
+# The result of analysing a statement is cached only if its SQL is at most this long.
+MAX_CACHED_CHARACTERS: Final = 8192
 
 _FLAGS: Final = re.IGNORECASE | re.DOTALL
 _ORM: Final = re.compile(r'SELECT "[^"]*"\."|(?:INSERT INTO|UPDATE|DELETE FROM|SAVEPOINT|RELEASE SAVEPOINT) "')
@@ -36,7 +38,7 @@ _COMMAND: Final = re.compile(
 _SET_CONFIG: Final = re.compile(r'\bset_config"?\s*\(', _FLAGS)
 _PARENTHESIS: Final = re.compile(r"[()]")
 _IS_LOCAL: Final = re.compile(r",\s*true\s*$", _FLAGS)
-# A function that is called on its own, as in `SELECT set_tenant(7)`, may change the session in its body.
+# Matches a SELECT that only calls a function, such as `SELECT set_tenant(7)`. That function may change the session.
 _LONE_CALL: Final = re.compile(r'(?:^|;)\s*+SELECT\s+(?:\*\s+FROM\s+)?([\w."]++)\s*\((?![^;]*\bFROM\b)', _FLAGS)
 _HARMLESS: Final = re.compile(
     r"""(?:pg_catalog\.)?(?:
@@ -53,9 +55,10 @@ class SessionState:
     """The changes that jobs have made to one database session."""
 
     changed: bool = False
-    cursors: list[tuple[Any, Any]] = field(default_factory=list)  # server-side cursors, each with its job's scope
-    # django-tenants sends `SET search_path` before its queries. With django-tenants, that statement does not count as a
-    # change to the session.
+    # Server-side cursors, each with the `Scope` of the job that opened it.
+    cursors: list[tuple[Any, Any]] = field(default_factory=list)
+    # Whether the connection uses django-tenants. That library sends `SET search_path` before its queries, so the
+    # statement then does not count as a change to the session.
     has_tenants: bool = False
     search_path: str | None = None  # the most recent `SET search_path` statement
     search_path_changed: bool = False

@@ -28,8 +28,11 @@ from django_pgbus.postgres.statement import Statement
 
 PATIENCE: Final = 5.0
 MAX_FAILED_CHECKS: Final = 3
-MAX_POLL_SECONDS: Final = 0.2  # the most waiting time that one poll can add; psycopg polls every 0.1 s
-# Before closing, wait this fraction of `patience` longer, in case the response was sent during the check.
+# The most that one poll of the socket adds to the measured waiting time. psycopg polls every 0.1 s, so a longer gap
+# means that this process was not running.
+MAX_POLL_SECONDS: Final = 0.2
+# Extra wait before a stalled connection is closed, as a fraction of the `patience` timeout. The response may have been
+# sent while the second connection was checking on the statement.
 FINAL_WAIT_FRACTION: Final = 0.2
 CONNECT_TIMEOUT_SECONDS: Final = 3
 
@@ -91,14 +94,14 @@ class StallDetector:
         """Wrap psycopg's wait generator to count timed-out polls. psycopg sends a false value after each such poll."""
         silence = None
         try:
-            wanted = next(gen)
+            wait_for = next(gen)
             while True:
-                if ready := (yield wanted):
+                if ready := (yield wait_for):
                     silence = None
                 else:
                     silence = silence or self._silence()
                     next(silence)
-                wanted = gen.send(ready)
+                wait_for = gen.send(ready)
         except StopIteration as done:
             return done.value
 
@@ -124,6 +127,11 @@ class StallDetector:
             self.silent_for += min(time.monotonic() - before, MAX_POLL_SECONDS)
 
     def _ask_server(self, *, terminate: bool) -> _Server:
+        """
+        Open a second connection and check whether the server is running the unanswered statement.
+
+        If it is not and `terminate` is true, end the stalled server session to release its locks.
+        """
         if self._params is None:
             return _Server.NOT_WORKING
         params = dict(self._params)
@@ -133,13 +141,13 @@ class StallDetector:
         try:
             with contextlib.closing(psycopg.connect(**params)) as probe:
                 StallDetector(probe, None, min(self._patience, CONNECT_TIMEOUT_SECONDS))
-                wanted = {
+                session_filter = {
                     "probe_pid": probe.info.backend_pid,
                     "pid": self._pid,
                     "age": time.monotonic() - self._opened_at,
                     "slow": self._patience / 2,
                 }
-                sessions = dict(probe.execute(FIND_SESSION.sql.encode(), wanted).fetchall())
+                sessions = dict(probe.execute(FIND_SESSION.sql.encode(), session_filter).fetchall())
                 if any(sessions.values()):
                     return _Server.WORKING
                 if terminate and self._pid in sessions:
@@ -150,7 +158,7 @@ class StallDetector:
 
 
 def detect_stalls(connection: Any, patience: float = PATIENCE) -> None:
-    """Add stall detection to each session that a Django connection opens, and store the watcher as `pgbus_answers`."""
+    """Add a `StallDetector` to each session that a Django connection opens, and store it as `pgbus_answers`."""
     open_session = connection.get_new_connection
 
     def open_watched_session(params: dict[str, Any]) -> Any:

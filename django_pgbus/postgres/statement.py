@@ -15,8 +15,9 @@ from django_pgbus.postgres.cursors import CursorCache
 
 T = TypeVar("T")
 
-UNDEFINED_OBJECT: Final = frozenset({"42P01", "42703", "42883"})  # SQLSTATE: table, column, function
-MAX_CACHED_CHARACTERS: Final = 4096  # psycopg parses a longer statement again every time it is sent
+UNDEFINED_OBJECT: Final = frozenset({"42P01", "42703", "42883"})  # SQLSTATEs: undefined table, column, function
+# The longest SQL whose parsed form psycopg caches. It parses a longer statement again every time it is sent.
+MAX_CACHED_CHARACTERS: Final = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

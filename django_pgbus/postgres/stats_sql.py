@@ -16,8 +16,8 @@ TABLES = Statement(
     """
 )
 
-# Snapshots of all databases count, because they hold back the vacuum of shared rows. A replication slot holds back vacuum
-# for as long as it exists, even if it is unused.
+# The ages of the oldest open transaction and the oldest snapshot. Snapshots of all databases count, because they hold
+# back the vacuum of shared rows. A replication slot holds back vacuum for as long as it exists, even if it is unused.
 TRANSACTIONS = Statement(
     sql="""
     SELECT greatest(0, max(held.seconds))::float8 AS oldest,

@@ -10,7 +10,7 @@ from django_pgbus.postgres.statement import Statement
 
 CANCELED: Final = "57014"  # the SQLSTATE of a statement that was cancelled or timed out
 
-# If the project has configured a shorter timeout, that timeout is kept.
+# Set `statement_timeout` for this transaction, unless the project has configured a shorter one.
 LIMIT_TIME = Statement(
     sql="""
     SELECT setting AS before,
@@ -34,4 +34,4 @@ def time_limited(milliseconds: int) -> Iterator[None]:
     """
     before = LIMIT_TIME.row(most=milliseconds).before
     yield
-    RESTORE_TIME.row(before=before)  # The transaction may be the request's, and continue after this block.
+    RESTORE_TIME.row(before=before)  # Restore the timeout, because the caller's transaction may continue.

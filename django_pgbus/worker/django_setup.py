@@ -28,7 +28,8 @@ from django.db import connections
 from django_pgbus.worker import under_test
 
 MEMORY_MAIL: Final = "django.core.mail.backends.locmem.EmailBackend"
-# These database settings are sent only in tests. Otherwise each process reads them again, since credentials may rotate.
+# The DATABASES keys that the supervisor sends to its worker processes only in tests. Outside tests, each process reads
+# them from the settings, because credentials may have been rotated.
 ADDRESS: Final = ("HOST", "PORT", "USER", "PASSWORD")
 
 _running_entry_point = False

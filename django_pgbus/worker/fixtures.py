@@ -37,7 +37,7 @@ def _reserve_id(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
 
 
 def _assign_position(*, instance: Any, raw: bool, **kwargs: Any) -> None:
-    """Put a loaded job at the end of its queue, because running workers do not scan positions that they have passed."""
+    """Put a loaded job at the end of its queue, because running workers may not look at earlier queue positions again."""
     if raw:
         instance.position = NextPosition()
 
@@ -71,13 +71,21 @@ def _create_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
 
 
 def _forget_transaction_id(*, instance: Any, raw: bool, **kwargs: Any) -> None:
-    """Clear a loaded stream cursor's pending position and transaction id. The id is meaningless in another cluster."""
+    """
+    Clear a loaded stream cursor's `pending_head` and `pending_xid`.
+
+    They refer to a transaction id, which is meaningless in another PostgreSQL cluster.
+    """
     if raw:
         instance.pending_head, instance.pending_xid = 0, None
 
 
 def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
-    """Make an empty stream continue after the loaded cursor. Fixtures contain no entries, and positions must not repeat."""
+    """
+    Advance an empty stream's position sequence past the loaded consumer group cursor.
+
+    Fixtures contain no stream entries, so new entries would otherwise get positions that the group has already passed.
+    """
     if raw and using == database():
         stream = Cursor.objects.using(using).filter(pk=instance.pk).values_list("group__stream", flat=True).first()
         if stream is not None and not logs_sql.READ.of(stream).tuples(after=0, limit=1):

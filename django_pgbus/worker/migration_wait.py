@@ -27,7 +27,8 @@ POLL_SECONDS: Final = 1.0
 MAX_REJECTED_LOGINS: Final = 3
 LABEL: Final = "pgbus"
 
-# Checks only the privileges that every worker needs. pgbus_doctor checks the rest.
+# List the table privileges that every worker needs and that the current role lacks. pgbus_doctor checks all other
+# privileges.
 MISSING_PRIVILEGES = Statement(
     sql="""
     SELECT name, string_agg(privilege, ', ') AS privileges

@@ -18,7 +18,7 @@ class Worker(models.Model):
     pid = models.IntegerField(_("process ID"))
     version = models.CharField(_("version"), max_length=50)
     queues = models.TextField(_("queues"))
-    streams = models.TextField(_("streams"), db_default="")  # its consumer groups, as STREAM/GROUP
+    streams = models.TextField(_("streams"), db_default="")  # the consumer groups that it runs, as STREAM/GROUP
     capacity = models.IntegerField(_("threads"))
     running = models.IntegerField(_("running jobs"), db_default=0)
     superseded = models.IntegerField(_("superseded runs"), db_default=0)
@@ -39,7 +39,7 @@ class Worker(models.Model):
 
 
 class Election(models.Model):
-    """The current holder of a leader role (`office`) that only one process may have, and when its term expires."""
+    """Leader election: which process has a role (`office`) that only one may have, and when its lease expires."""
 
     office = models.CharField(max_length=50, primary_key=True)
     worker = models.UUIDField()

@@ -12,7 +12,8 @@ from typing import Any, Final
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.worker import sequences_sql as sql
 
-LOGS_PER_STATEMENT: Final = 20  # Reading a stream's table takes one lock per partition.
+# Stream tables read by one statement. Limited because reading a table takes one lock per partition.
+LOGS_PER_STATEMENT: Final = 20
 
 
 def usage() -> list[Any]:

@@ -3,9 +3,10 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# Jobs and batches share one sequence. The index of pgbus_messages starts with the level, so finding the highest position
-# takes one lookup per level. Each stream that this role may read yields a row with `stream` set. `HIGHEST_ENTRY` then
-# reads that stream's highest position.
+# Find the highest number in use for each sequence. Jobs and batches share one sequence. The index of pgbus_messages
+# starts with the queue and priority, so finding the highest position takes one lookup per (queue, priority) pair. Each
+# stream that this role may read yields a row with `stream` set. `HIGHEST_ENTRY` then reads that stream's highest
+# position.
 HIGHEST = Statement(
     sql="""
     WITH used (sequence, highest, stream) AS (

@@ -47,7 +47,7 @@ class Demands:
         os.set_blocking(self._writer, False)
 
     def fileno(self) -> int:
-        """Return the file descriptor to wait on. `settle` clears it."""
+        """Return a file descriptor that is readable from a shutdown request or wake-up until `settle()` is called."""
         return self._reader
 
     def ask(self, level: ShutdownStage) -> None:
@@ -88,7 +88,8 @@ class Demands:
                 number, self._on_child_signal if supervised else self._on_supervisor_signal
             )
         if not supervised:
-            # Detect a child's exit by SIGCHLD. Its pipes may stay open in subprocesses that its jobs started.
+            # Detect a worker process's exit by SIGCHLD. Waiting for its pipes to close is not enough, because
+            # subprocesses that its jobs started may keep them open.
             self._previous_handlers[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, self._on_child_exit)
         return True
 

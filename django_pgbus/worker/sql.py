@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher, also renew its
-# term. If another worker is taking over an expired term, the statement waits for that worker and then renews nothing.
+# Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher (the elected
+# leader that runs maintenance), also renew its lease on that role. If the lease has expired and another worker is
+# taking over, the statement waits for that worker and then renews nothing.
 BEAT = Statement(
     sql="""
     WITH beaten AS (
@@ -37,8 +38,9 @@ BEAT = Statement(
     locks=("workers", "election"),
 )
 
-# Acquire or renew a leader role. A worker tries this only when there is no dispatcher, so that an idle worker writes only
-# its own row. The AppSignal probe has no heartbeat, and renews its term by running this statement again.
+# Leader election: take a role if it is free or its lease has expired, or renew the caller's lease on it. Workers run
+# this only when no process leads the maintenance sweeps, which saves a write at every heartbeat. The AppSignal metrics
+# probe sends no heartbeats, so it renews its lease by running this statement again.
 RUN_FOR_OFFICE = Statement(
     sql="""
     INSERT INTO pgbus_election AS election (office, worker, until)
@@ -85,8 +87,8 @@ FORGET_SILENT = Statement(
     locks=("workers",),
 )
 
-# Find out in one statement which features have rows, so that the sweeps of unused features can be skipped. Tables that
-# retention purges are left out, because finding their first live row can mean reading many dead rows.
+# Find out in one statement which features have rows, so that maintenance can skip the unused features. Tables whose old
+# rows are purged regularly are not checked, because finding their first live row can mean reading many dead rows.
 IN_USE = Statement(
     sql="""
     SELECT EXISTS (SELECT FROM pgbus_delayed)
@@ -100,7 +102,8 @@ IN_USE = Statement(
     """
 )
 
-# When subscriptions were last declared. If this time goes backwards, as after a failover, subscriptions have been lost.
+# The latest time at which any process stored its event subscriptions. If this time goes backwards, as it can after a
+# failover, the database has lost subscriptions.
 LAST_DECLARED = Statement(
     sql="""
     SELECT coalesce(extract(epoch FROM max(declared_at)), 0)::float8 AS seconds

@@ -19,7 +19,7 @@ MOST_WORKERS: Final = 1_000
 class Health(StrEnum):
     """The health of a worker process. If several values apply, the first one listed is used."""
 
-    SILENT = "silent"  # no heartbeat for a whole lease: dead, hung or cut off from the database
+    SILENT = "silent"  # no heartbeat for the duration of a lease: dead, hung or cut off from the database
     DRAINING = "draining"  # asked to stop, and finishing its running jobs
     DEAF = "deaf"  # receives no notifications, so it finds new jobs only by polling
     BEATING = "beating"
@@ -84,6 +84,7 @@ def _parse_groups(queues: str) -> tuple[Capsule, ...] | None:
         return ()
     try:
         return parse_queues(queues, threads=1)
-    # Another pgbus version wrote the value. Assume that the worker serves every queue, to avoid false warnings.
+    # The worker's queue list cannot be parsed, because another pgbus release wrote it. Assume that the worker serves
+    # every queue, to avoid false warnings.
     except ValueError:
         return None

@@ -2,7 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# Heartbeat ages use the database's clock, which also set `beat_at`.
+# List the worker processes. The time since each one's last heartbeat is computed with the database's clock, which also
+# set `beat_at`.
 WORKERS = Statement(
     sql="""
     SELECT worker.id, worker.supervisor, worker.name, worker.host, worker.pid, worker.version, worker.queues,

@@ -89,7 +89,7 @@ def test_an_async_job_is_cancelled_and_goes_back_once_it_has_stopped(runworker, 
     back = row(job.id)
     assert back["ready_at"] > when("async", "cancelled")
     assert (back["attempts"], back["leased_until"], back["errors"], back["delivery"]) == (0, None, None, 2)
-    assert f"(pid {child}) done" in worker.log
+    assert f"(pid {child}) finished" in worker.log
 
 
 def test_an_async_job_that_fails_over_its_cancellation_goes_back_too(runworker):

@@ -43,7 +43,7 @@ def test_a_job_that_does_not_stop_is_ended_with_its_process_and_the_others_go_ba
     # The neighbour was interrupted in its first attempt, which does not count: this is its first once more.
     until(lambda: runs("neighbour", "began") == 2)
     assert worker.ready() != children
-    assert "timed out, exit code 65, 2 jobs held" in worker.log
+    assert "timed out with exit code 65 and left 2 jobs unfinished" in worker.log
     after = tasks.note.enqueue("after")
     until(lambda: is_archived(after.id))
     assert worker.stop() == 0

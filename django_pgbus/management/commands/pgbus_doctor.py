@@ -15,7 +15,7 @@ from django_pgbus.worker.database_override import use_database
 
 
 class Command(BaseCommand):
-    """Print each finding with its remedy, or repair the cursor of a consumer group."""
+    """Print each problem with its remedy, or reset a consumer group's cursor so that it matches its stream."""
 
     help = (
         "Checks the settings, database, workers and queues, and reports problems and how to fix them. Exits with "

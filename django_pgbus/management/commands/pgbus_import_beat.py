@@ -50,7 +50,7 @@ class Command(BaseCommand):
         mode.add_argument("--print-code", action="store_true", help="Print @recurring lines instead of the report.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Read, translate and report."""
+        """Convert Celery beat's periodic tasks to schedules, print the result, and store it if --apply is given."""
         task_paths = _parse_map(options["map"])
         try:
             entries = _read(options["path"], options["database"], options["timezone"])
@@ -71,7 +71,8 @@ class Command(BaseCommand):
 
 def _read(path: str | None, alias: str | None, timezone: str | None) -> list[Entry]:
     if timezone is not None:
-        parse_timing("@daily", timezone=timezone)  # Report an unknown zone once, not for every entry.
+        # Validate the time zone here, so that an unknown one is reported only once.
+        parse_timing("@daily", timezone=timezone)
     if path is not None:
         return read_config(path, timezone)
     return read_tables(alias or DEFAULT_DB_ALIAS, timezone or settings_timezone())

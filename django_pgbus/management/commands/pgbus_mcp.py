@@ -17,7 +17,7 @@ class Command(BaseCommand):
         "Runs a read-only Model Context Protocol (MCP) server over stdin and stdout, so that editors and "
         "agents can inspect queues, jobs and locks. Exits when stdin is closed. Requires the `mcp` extra."
     )
-    requires_system_checks = ()  # Their output would be mixed into the protocol messages.
+    requires_system_checks = ()  # The output of system checks would be mixed into the MCP messages.
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Check that the `mcp` extra is installed, then run the server."""

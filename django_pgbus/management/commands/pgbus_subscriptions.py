@@ -63,6 +63,7 @@ class Command(BaseCommand):
             )
 
     def _list(self) -> None:
+        """Print the stored subscriptions as a table, and flag those whose handler is not in this codebase."""
         found = subscriptions.stored()
         if not found:
             self.stdout.write("No handler is subscribed.")

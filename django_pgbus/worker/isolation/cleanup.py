@@ -25,7 +25,11 @@ from django_pgbus.worker.isolation import helper_threads, interception
 
 
 class _ThreadConnections(threading.local):
-    """A cache of this thread's connections, including unopened ones. Asking Django can take longer than a short job."""
+    """
+    A cache of this thread's connections, including unopened ones.
+
+    Looking them up in `django.db.connections` can take longer than running a short job.
+    """
 
     def __init__(self) -> None:
         self._found: dict[str, Any] | None = None
@@ -48,7 +52,11 @@ _thread_connections: Final = _ThreadConnections()
 
 
 def _note_connected(*, connection: Any, **kwargs: Any) -> None:
-    """Update the cache if user code has replaced an entry of `connections`. Ignore connections that are not in it."""
+    """
+    Update this thread's cached connections if user code has replaced an entry of `django.db.connections`.
+
+    A connection that is not registered in `django.db.connections` is ignored.
+    """
     with contextlib.suppress(Exception):
         if connections[connection.alias] is connection:
             _thread_connections.found[connection.alias] = connection
@@ -69,7 +77,7 @@ class JobContext:
         self.context = Context()
         self._backends: list[Any] = []
         for alias in caches:
-            with contextlib.suppress(Exception):  # The job that uses a misconfigured cache gets the error.
+            with contextlib.suppress(Exception):  # Skip a misconfigured cache. A job that uses it will get the error.
                 self._backends.append(self.context.run(caches.__getitem__, alias))
 
     def close_caches(self) -> None:
@@ -136,7 +144,8 @@ def find_connections() -> list[Any]:
 def _end_job(*, idle: bool) -> None:
     if asyncio._get_running_loop() is not None and here.runs_jobs:
         _forget_running_loop()
-    # Every public asyncio function that reads a thread's event loop either raises or creates a loop if there is none.
+    # Read the thread's event loop through asyncio's private API, because the public functions raise or create a loop if
+    # there is none.
     policy = asyncio.events._event_loop_policy  # type: ignore[attr-defined]
     if policy is not None and (loop := getattr(getattr(policy, "_local", None), "_loop", None)) and loop.is_closed():
         asyncio.set_event_loop(None)
@@ -151,7 +160,8 @@ def _end_job(*, idle: bool) -> None:
 def _forget_running_loop() -> None:
     """Unset a loop that a job left running, as Playwright's sync API does. Django refuses queries in such a thread."""
     asyncio._set_running_loop(None)
-    # While the loop was set, Django gave the job separate connections. Queue those to be closed.
+    # While the event loop was set, Django gave the job connections other than the thread's usual ones. Queue those to
+    # be closed.
     seen = list(_thread_connections.found.values())
     for connection in set(seen) - set(find_connections()):
         helper_threads.retired.append(connection)

@@ -31,7 +31,8 @@ T = TypeVar("T")
 class HelperThread:
     """A helper thread that has opened connections."""
 
-    # Held during each executor call. None for a plain thread, which may use its connections at any time.
+    # Locked while the thread runs an executor call, so that its connections are not closed meanwhile. None for a thread
+    # outside an executor, which may use its connections at any time.
     in_use: threading.Lock | None
     scope: Scope
     connections: set[Any] = field(default_factory=set)
@@ -58,7 +59,8 @@ def in_call() -> bool:
 
 def note_connected(connection: Any, scope: Scope) -> None:
     """Record a connection that this helper thread has opened for a job."""
-    if asyncio._get_running_loop() is not None:  # With DJANGO_ALLOW_ASYNC_UNSAFE, each asyncio task opens its own.
+    # With DJANGO_ALLOW_ASYNC_UNSAFE, each asyncio task opens its own connection.
+    if asyncio._get_running_loop() is not None:
         if not scope.closed:
             scope.connections.append(connection)
         return
@@ -171,7 +173,7 @@ def _unpooled_connection(alias: str) -> Any:
 
 def drop_unpooled_connections() -> bool:
     """
-    Close this thread's unpooled substitute connections, so that it uses Django's pool again.
+    Close the connections that this thread got from `_unpooled_connection()`, so that it uses Django's pool again.
 
     Return whether it had any.
     """
@@ -184,7 +186,7 @@ def drop_unpooled_connections() -> bool:
 
 
 def release(scope: Scope) -> None:
-    """Record that a job has ended. The next sweep closes the connections that were set aside for it."""
+    """Record that a job has ended. The next `sweep()` closes the connections that were reserved for that job."""
     scope.closed = True
     while scope.connections:
         retired.append(scope.connections.pop())

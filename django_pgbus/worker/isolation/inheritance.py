@@ -37,7 +37,11 @@ def detach_from_terminal() -> None:
 
 @cache
 def chosen_start_method() -> str | None:
-    """Return the start method that the project has set. Cached, because starting a process sets the default one."""
+    """
+    Return the multiprocessing start method that the project has set, if any.
+
+    The result is cached, because starting a process makes the default method look as if the project had set it.
+    """
     return multiprocessing.get_start_method(allow_none=True)
 
 
@@ -47,7 +51,7 @@ def forget_start_method() -> None:
 
 
 def adopt_start_method(chosen: str | None) -> None:
-    """Use the supervisor's start method, unless loading the project has set one here."""
+    """Use the supervisor's multiprocessing start method, unless the project's code has set one in this process."""
     if multiprocessing.get_start_method(allow_none=True) is None:
         multiprocessing.set_start_method(chosen, force=True)
 
@@ -72,7 +76,9 @@ def reset_signals_in_forks(numbers: Iterable[signal.Signals], dumps_stacks: sign
         if handlers:
             faulthandler.unregister(dumps_stacks)
             signal.set_wakeup_fd(-1)
-        while handlers:  # Emptied, so that a fork of this fork keeps the handlers that the task installs.
+        # Remove each saved handler, so that if this process forks again, its child keeps the handlers that the task
+        # installed.
+        while handlers:
             number, handler = handlers.popitem()
             signal.signal(number, signal.SIG_DFL if handler is None else handler)
         unblock()

@@ -67,7 +67,7 @@ def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
 
 
 def _raise_if_job_stopped(scope: Scope) -> None:
-    """Raise CancelledError in an executor call whose job was stopped, so that the call cannot overlap the job's retry."""
+    """Raise CancelledError in an executor call whose job was interrupted, so that it cannot overlap the job's retry."""
     if scope.finished and here.before_stop:
         raise CancelledError("The job that submitted this call was stopped.")
 
@@ -114,7 +114,8 @@ def _submit_to_process_pool(scope: Scope, original: Any, executor: Any, /, *args
 
 def _create_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> None:
     original(thread, *args, **kwargs)
-    # Check the argument and not `thread.daemon`, which is inherited from the worker thread that creates the thread.
+    # A thread belongs to the job unless it is created with `daemon=True` or during an import. `thread.daemon` cannot be
+    # used for this, because it is inherited from the worker's thread.
     thread.pgbus_of_job = not kwargs.get("daemon") and not _is_importing()
 
 
@@ -130,7 +131,8 @@ def _watch_daemon_flag() -> None:
 
 
 def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
-    # A daemon thread, or one created outside a job, may serve other jobs.
+    """Wrap `Thread.start()` so that the new thread is tracked in the `Scope` of its job, or of the process."""
+    # Assign a daemon thread, or one created outside a job, to the process and not to this job. It may serve other jobs too.
     if not getattr(thread, "pgbus_of_job", False):
         scope = of_process()
     run, was_replaced = thread.run, "run" in vars(thread)
@@ -152,14 +154,16 @@ def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwa
 
 
 def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args: Any, **kwargs: Any) -> Any:
-    # That executor pickles the call, so the call cannot be wrapped.
+    """Wrap an executor's `submit()` so that the connections that the call uses are cleaned up after its job."""
+    # InterpreterPoolExecutor pickles the call, so pass the call on without a wrapper.
     if type(executor).__name__ == "InterpreterPoolExecutor":
         return original(executor, function, *args, **kwargs)
     call = partial(function, *args, **kwargs)
     if scope.closed:  # The caller is a background thread or task, so there is no job to clean up after.
         call = partial(helper_threads.run_for_no_job, call)
     else:
-        # Replacing a connection that an initializer has prepared would lose its settings.
+        # Track session changes only if the executor has no initializer. A changed connection is replaced, which would
+        # lose the settings that an initializer has applied to it.
         if getattr(executor, "_initializer", None) is None:
             call = partial(_with_tracked_sessions, call)
         call = partial(

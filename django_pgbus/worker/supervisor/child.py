@@ -34,7 +34,9 @@ from django_pgbus.worker.supervisor.start_failures import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
 DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2
-PROBE_SIGNAL: Final = signal.SIGURG  # ignored by default; see `lease_renewal.py`
+# Sent to a worker process whose heartbeat is late, to find out whether it is busy or frozen (see `lease_renewal.py`). A
+# process without a handler ignores SIGURG.
+PROBE_SIGNAL: Final = signal.SIGURG
 ASK_FOR_STACKS: Final = b"?"
 EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
 MAX_STACKS_BYTES: Final = 1 << 16
@@ -55,7 +57,7 @@ class Child:
         self.killed = False
         self.began = time.monotonic()
         self.reported_at = self.began  # when the process last reported its state
-        self.heartbeat_at = self.began  # when the last heartbeat that reached the database was reported
+        self.heartbeat_at = self.began  # when the process last reported a successful heartbeat
         self.stacks = bytearray()
         self.sentinel_fired = False
         reader, writer = _spawn.Pipe(duplex=False)
@@ -102,7 +104,8 @@ class Child:
     def read_reports(self, ready: Container[int]) -> bool:
         """Read from the process's file descriptors that are in `ready`. Return whether its report pipe was one of them."""
         if self.process.sentinel in ready:
-            # The sentinel stays readable, even if a live child closed it, so stop watching it.
+            # Stop watching multiprocessing's sentinel (the descriptor that signals an exit), because it stays readable
+            # from now on. The process may have closed it and still be running.
             self.sentinel_fired = True
         if not self._stacks.closed and self._stacks.fileno() in ready:
             self._read_stacks()
@@ -135,15 +138,16 @@ class Child:
         self._signal(signal.SIGKILL)
 
     def held(self) -> list[Holding]:
-        """Return the jobs that the process currently holds."""
+        """Return the jobs that the process has claimed and not yet finished or requeued."""
         self.ledger.ran = self._board.running()
         return self.ledger.held()
 
     def probe(self) -> None:
         """
-        Send the probe signal.
+        Send `PROBE_SIGNAL` to find out whether the process is busy or frozen.
 
-        The process echoes it unless it is frozen, and also answers it if it can run Python code.
+        Unless the process is frozen, its C signal handler writes a byte to a pipe (the echo). If it can get the GIL,
+        its Python handler responds too (the answer).
         """
         self.has_echoed()
         self._signal(PROBE_SIGNAL)
@@ -199,7 +203,7 @@ class Child:
         """
         Kill the subprocesses that the process's jobs started.
 
-        An `orderly` exit spares those outside its process group.
+        If the process exited cleanly (`orderly`), subprocesses that have left its process group keep running.
         """
         process_group.end_programs(self.pid, None if orderly else process_group.marker_of(self.id))
 

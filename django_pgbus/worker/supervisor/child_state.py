@@ -11,19 +11,23 @@ from typing import Any, Final, NamedTuple
 
 from django_pgbus.worker.ipc.reports import ClaimedJob, ClaimReport
 
-STREAM_HANDLER_ID: Final = 0  # used in place of a job id, which is never 0
+STREAM_HANDLER_ID: Final = 0  # stands for a stream handler where a job id is expected; no job has the id 0
 
 
 class Holding(NamedTuple):
-    """A job that the worker process has claimed and not yet settled or requeued."""
+    """A job that the worker process has claimed and not yet finished or requeued."""
 
     id: int
     delivery: int
     started: bool
     suspect: bool
-    running: bool | None = None  # according to the scoreboard; None if the scoreboard is not reliable
-    claimed_at: int | None = None  # see `Token`
-    constraint: str | None = None  # "slot" or "event" if a slot or an event claim may need renewing too
+    # Whether the scoreboard (memory shared with the process) lists the job as running. None if the scoreboard is not
+    # reliable.
+    running: bool | None = None
+    claimed_at: int | None = None  # tells this claim from earlier claims of the same job; see `Token`
+    # What may have to be renewed along with the job's lease: "slot" for a concurrency slot, or "event" for an
+    # idempotent handler's claim on its event.
+    constraint: str | None = None
 
 
 class TimedOut(NamedTuple):
@@ -35,7 +39,7 @@ class TimedOut(NamedTuple):
     claimed_at: int | None = None
 
     def is_of(self, held: Holding) -> bool:
-        """Return whether the run belongs to this claim, and not to an earlier one with the same id."""
+        """Return whether the timed-out run is that of `held`, and not an earlier run of the same job."""
         return held.id == self.id and held.claimed_at == self.claimed_at
 
 
@@ -48,10 +52,11 @@ class Ledger:
         self.done = 0
         self.timed_out: TimedOut | None = None
         self.leaving: int | None = None
-        self.start_error: tuple[str, bool] | None = None  # see start_failures.py
+        self.start_error: tuple[str, bool] | None = None  # the exception that ended the process; see start_failures.py
         self.declared = False  # the process has written its event subscriptions
-        self.ran: frozenset[int] | None = None  # the running job ids, as last read from the scoreboard
-        self.ranges: dict[str, list[Any]] = {}  # the latest stream leases of each group; some may have ended
+        self.ran: frozenset[int] | None = None  # the running job ids, as last read from shared memory
+        # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
+        self.ranges: dict[str, list[Any]] = {}
         self._claims: dict[int, tuple[int | None, ClaimedJob]] = {}  # job id: (claimed_at, job)
         self._started: set[int] = set()
         self._handlers: dict[str, Callable[[Any], None]] = {
@@ -68,7 +73,7 @@ class Ledger:
         }
 
     def enter(self, message: tuple[Any, ...]) -> None:
-        """Apply one report. Unknown kinds are ignored."""
+        """Update this record with one report from the worker process. Unknown kinds of report are ignored."""
         kind, content = message
         if handler := self._handlers.get(kind):
             handler(content)
@@ -87,7 +92,11 @@ class Ledger:
         return len(self._claims)
 
     def held(self) -> list[Holding]:
-        """Return the jobs that the process holds. A job on the scoreboard counts as started even without a report."""
+        """
+        Return the jobs that the process has claimed and not yet finished or requeued.
+
+        A job that shared memory lists as running counts as started, even if the process has not reported its start.
+        """
         ran = self.ran
         return [
             Holding(
@@ -110,7 +119,7 @@ class Ledger:
                 self._started.discard(id)
 
     def _on_started(self, ids: list[int]) -> None:
-        # Starts are reported with a delay, so one can arrive after the job's end.
+        # Ignore jobs that have already ended. The process reports starts with a delay, so that report can arrive last.
         self._started.update(id for id in ids if id in self._claims)
 
     def _on_ended(self, ids: list[int]) -> None:

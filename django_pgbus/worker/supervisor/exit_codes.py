@@ -13,7 +13,7 @@ from typing import Final
 
 from django_pgbus.worker.shutdown import ShutdownStage
 
-DONE: Final = 0  # drained, or a --burst worker found its queues empty
+DONE: Final = 0  # all running jobs finished before a shutdown, or a --burst worker found its queues empty
 SOME_FAILED: Final = 1  # a --burst worker found its queues empty, but some jobs had failed
 HELD_AT_STOP: Final = 64  # sync jobs were still running when the grace period ended
 HARD_TIMEOUT: Final = 65
@@ -26,8 +26,11 @@ class ExitReason(StrEnum):
     DONE = "done"  # finished normally and holds no jobs
     RECYCLED = "recycled"  # reached a job, memory or age limit and holds no jobs
     STOPPED = "stopped"  # stopped on request; its jobs are requeued without counting an attempt
-    TIMED_OUT = "timed out"  # one run fails; the other jobs are requeued without counting an attempt
-    DIED = "died"  # crashed; started jobs count an attempt, and its jobs become suspects
+    # A job exceeded its hard timeout and fails. The other jobs are requeued without counting an attempt.
+    TIMED_OUT = "timed out"
+    # The process crashed. Jobs that had started count an attempt, and its jobs are marked as suspects (possible causes
+    # of the crash).
+    DIED = "died"
 
 
 def exit_reason(
@@ -44,7 +47,7 @@ def exit_reason(
     timed_out: the process or the supervisor found a run that exceeded its hard timeout.
     """
     ours = {
-        -signal.SIGTERM: asked >= ShutdownStage.DRAIN,  # It arrived before the child had installed its handler.
+        -signal.SIGTERM: asked >= ShutdownStage.DRAIN,  # SIGTERM arrived before the process had installed its handler.
         -signal.SIGQUIT: asked >= ShutdownStage.NOW,
         -signal.SIGKILL: killed and not timed_out,
         HELD_AT_STOP: asked >= ShutdownStage.DRAIN or leaving == HELD_AT_STOP,

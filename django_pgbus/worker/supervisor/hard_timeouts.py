@@ -18,13 +18,17 @@ from django_pgbus.worker.ipc.vitals import Limit
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import TimedOut
 
-# A run must be overdue in two consecutive checks, which gives its own process time to act first.
+# The time between checks for jobs past their hard timeout. A job must be overdue in two consecutive checks, which gives
+# its worker process time to enforce the timeout first.
 CHECK_INTERVAL_SECONDS: Final = 1.0
 STACK_DUMP_SECONDS: Final = 0.2
-# Limit on the extra time for a run that waits for the GIL. The run itself may have started the thread that holds it.
+# The most extra time that an overdue job gets while it waits for the GIL. There is a limit because the job itself may
+# have started the thread that holds the GIL.
 MAX_GIL_WAIT_SECONDS: Final = 600.0
-MIN_WAKEUPS: Final = 10  # between two checks, for a thread to count as waiting for the GIL
-MAX_CPU_SECONDS_PER_WAKEUP: Final = 0.001  # for a thread to count as waiting for the GIL
+# A thread counts as waiting for the GIL if, between two checks, it woke up at least this often and used little CPU time
+# per wake-up.
+MIN_WAKEUPS: Final = 10
+MAX_CPU_SECONDS_PER_WAKEUP: Final = 0.001  # a thread that uses more is working, not waiting for the GIL
 
 
 class ThreadUsage(NamedTuple):
@@ -70,7 +74,8 @@ class HardTimeoutMonitor:
         child = self._child
         overdue = child.vitals.overdue(now)
         before, self._seen = self._seen, {}
-        if not overdue or child.is_suspended:  # A suspended process loses its leases, and may be in a debugger.
+        # Do not kill a suspended process: it may be in a debugger, and its leases expire anyway.
+        if not overdue or child.is_suspended:
             return None
         self._seen = {limit: usage_of(child.pid, limit.thread) for limit in overdue}
         used = {limit: usage.since(before[limit]) for limit, usage in self._seen.items() if limit in before}

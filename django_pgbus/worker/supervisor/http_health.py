@@ -68,6 +68,7 @@ class SupervisorStatus:
 
 
 def _process(slot: _Slot, now: float) -> dict[str, Any]:
+    """Return one worker process's entry in the health response. `reason` says why it is not ready, or is empty."""
     child, watchdog = slot.child, slot.watchdog
     if child is None:
         reason = f"exited {slot.failures} times in a row, restarting" if slot.failures else "not running"
@@ -138,6 +139,8 @@ class _Server(ThreadingHTTPServer):
 
 
 def _handler(get_status: Callable[[], SupervisorStatus]) -> type[BaseHTTPRequestHandler]:
+    """Return a request handler class that answers /live and /ready with the result of `get_status()`."""
+
     class Handler(BaseHTTPRequestHandler):
         timeout = CLIENT_TIMEOUT_SECONDS
         server_version = "pgbus"

@@ -56,7 +56,7 @@ class Prober:
         self._next = 0.0
 
     def check(self, now: float) -> float:
-        """Send a probe if the heartbeat is late, or evaluate the previous probe. Return the time of the next check."""
+        """Signal the process if its heartbeat is late, or evaluate its response. Return the time of the next check."""
         child = self._child
         if now < (late_at := child.heartbeat_at + LATE_AFTER_INTERVALS * self._beat):
             self._probed_at = None
@@ -117,7 +117,8 @@ class LeaseRenewer(ConnectedLoop):
         """Run the pending renewals."""
         for worker in list(self._waiting):
             renewal, sent = self._waiting.pop(worker), time.monotonic()
-            if sent < renewal.asked_at + self._plan.beat:  # After that, the process may no longer be busy.
+            # Skip a request older than one heartbeat interval: the process may no longer be busy.
+            if sent < renewal.asked_at + self._plan.beat:
                 renew(renewal, self._plan.lease)
                 renewal.vitals.renewed(sent, time.monotonic(), self._plan.lease)
         return self._plan.beat
@@ -138,7 +139,7 @@ def renew(renewal: Renewal, lease: float) -> None:
 
 
 def _as_delivery(job: Holding) -> Delivery:
-    """Return a delivery with the fields that a renewal reads."""
+    """Build a `Delivery` (a claimed job) with only the fields that are needed to renew its lease."""
     return Delivery(
         id=job.id,
         delivery=job.delivery,

@@ -21,10 +21,9 @@ import uuid
 from pathlib import Path
 from typing import Final
 
-RLIMIT_LOCKS: Final = 10  # The resource module has no name for it.
-EXIT_WAIT_SECONDS: Final = (
-    1.0  # seconds; a killed program that takes longer is stuck in the kernel and runs no more code
-)
+RLIMIT_LOCKS: Final = 10  # Linux's number for this limit, which Python's resource module does not define
+# How long to wait for killed subprocesses to exit. One that takes longer is stuck in the kernel and runs no more code.
+EXIT_WAIT_SECONDS: Final = 1.0
 ORDERLY: Final = "orderly"
 GUARD: Final = """exec 3<&0; (trap '' HUP INT QUIT TERM; read -r how <&3; exec "$@" "$how") &"""
 
@@ -32,12 +31,12 @@ _guard_pipe: list[int] = []
 
 
 def marker_of(worker: uuid.UUID) -> int:
-    """Return the marker of a worker process; it is far above any real limit."""
+    """Return the RLIMIT_LOCKS value that identifies a worker process's subprocesses. It exceeds any real limit."""
     return (1 << 61) | (worker.int & ((1 << 60) - 1))
 
 
 def mark(marker: int) -> None:
-    """Move this process into a new process group and set its marker. Its subprocesses inherit both."""
+    """Start a new process group and set RLIMIT_LOCKS to `marker`. Subprocesses inherit both, and are found by them."""
     with contextlib.suppress(OSError):
         os.setpgid(0, 0)
     if sys.platform == "linux":
@@ -68,14 +67,18 @@ def start_guard(marker: int) -> None:
 
 
 def announce_orderly_exit() -> None:
-    """Notify the guard shell that all jobs have finished. No newline is sent, so the guard still waits for the exit."""
+    """
+    Tell the shell from `start_guard()` that all jobs have finished.
+
+    No newline is sent, so the shell's `read` keeps waiting until this process exits.
+    """
     for writer in _guard_pipe:
         with contextlib.suppress(OSError):
             os.write(writer, ORDERLY.encode())
 
 
 def end_programs(group: int, marker: int | None) -> None:
-    """Kill the processes that are in the process group or carry the marker, and wait until they have exited."""
+    """Kill the processes that are in the process group or whose RLIMIT_LOCKS is `marker`, and wait for their exit."""
     deadline = time.monotonic() + EXIT_WAIT_SECONDS
     while _kill_all(group, marker) and time.monotonic() < deadline:  # Repeat, since a process may have forked.
         time.sleep(0.002)

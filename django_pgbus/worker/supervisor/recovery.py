@@ -2,8 +2,8 @@
 Repairs: the database updates that requeue the jobs and release the leases of a worker process that has exited.
 
 Repairs run in a background thread, so that the supervisor keeps reading reports and handling signals while a database
-connection hangs. A failed repair is retried. Each update checks the job's delivery number, so a late or repeated repair
-changes nothing.
+connection hangs. A failed repair is retried. Each update checks that the job has not been claimed again since, so a
+late or repeated repair changes nothing.
 """
 
 from __future__ import annotations
@@ -31,16 +31,17 @@ from django_pgbus.worker.loops.counting import count_at_once
 from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 
-# Tries per repair. Connection losses and transaction conflicts are retried beyond this limit.
+# How often the supervisor tries to requeue the jobs of a worker process that has exited. Connection losses and
+# transaction conflicts are retried beyond this limit.
 MAX_TRIES: Final = 5
 MAX_BACKOFF_SECONDS: Final = 2.0
 
 
 class Repairer(Protocol):
-    """The steps of a repair after a worker process has exited. `DatabaseRepairs` implements them."""
+    """The database updates that clean up after an exited worker process. `DatabaseRepairs` implements them."""
 
     def reap(self, held: Sequence[Holding]) -> None:
-        """Release the jobs of a crashed process as suspects. Jobs that had started count an attempt."""
+        """Requeue a crashed process's jobs, marked as possible causes of the crash. Started jobs count an attempt."""
 
     def hand_back(self, held: Sequence[Holding]) -> None:
         """Requeue jobs without counting an attempt."""
@@ -52,13 +53,13 @@ class Repairer(Protocol):
         """Requeue the jobs that the process had claimed but not yet reported to the supervisor. None of them has started."""
 
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
-        """Expire the process's leases on stream ranges, so that other workers can take them over."""
+        """Expire the process's leases on stream entries, so that other workers can take them over."""
 
     def unregister_and_promote(self, worker: uuid.UUID) -> None:
-        """Unregister the process, and promote the jobs that wait for slots or keys that it released just before exiting."""
+        """Unregister the process, and queue the jobs that wait for concurrency slots or uniqueness keys it had freed."""
 
     def rest(self) -> None:
-        """Close the database connection until the next repair."""
+        """Close the database connection. It is reopened when another worker process exits."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -74,7 +75,7 @@ class Repair:
     tried: bool = False  # True after the first try, even a failed one. The process may then be replaced.
 
     def make(self, repairer: Repairer) -> None:
-        """Run the steps of the repair. This is safe to call again after a failure."""
+        """Requeue the process's jobs, release its leases and unregister it. This is safe to call again after a failure."""
         if self.ending is ExitReason.DIED:
             if self.held:
                 repairer.reap(self.held)
@@ -92,12 +93,12 @@ class Repair:
 
 
 class RepairLoop(Loop):
-    """A background thread that runs repairs in order, and retries them while the database is unreachable."""
+    """A background thread that requeues the jobs of exited processes, retrying while the database is unreachable."""
 
     part: ClassVar[str] = "supervisor"
 
     def __init__(self, repairer: Repairer, on_attempt: Callable[[], None]) -> None:
-        """`on_attempt` is called after each try of a repair, whether or not it succeeded."""
+        """`on_attempt` is called after each try to requeue an exited process's jobs, whether or not it succeeded."""
         super().__init__()
         self._repairer = repairer
         self._on_attempt = on_attempt
@@ -115,16 +116,16 @@ class RepairLoop(Loop):
 
     @property
     def outstanding(self) -> int:
-        """Return the number of jobs in pending repairs."""
+        """Return how many jobs of exited processes still have to be requeued."""
         return sum(len(repair.held) for repair in list(self._waiting))
 
     @property
     def idle(self) -> bool:
-        """Return whether no repair is pending."""
+        """Return whether the cleanup after every exited process is complete."""
         return not self._waiting
 
     def step(self) -> float:
-        """Run the pending repairs. Return a long sleep time, because `submit` wakes the thread when there is more to do."""
+        """Clean up after the exited processes. Return a long sleep time, because `submit` wakes the thread for new work."""
         while self._waiting and not self.stopping:
             repair = self._waiting[0]
             repair.tries += 1
@@ -145,20 +146,24 @@ class RepairLoop(Loop):
         return 3600.0
 
     def on_error(self, error: BaseException) -> float:
-        """Wake the supervisor, which may be waiting for the first try, and return the seconds until the next try."""
+        """
+        Return the seconds until the failed cleanup is retried.
+
+        Also wake the supervisor, which delays the replacement process until the cleanup has been tried once.
+        """
         super().on_error(error)
         self._repairer.rest()
         self._on_attempt()
         return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
 
     def finish(self, seconds: float) -> None:
-        """Stop the thread, and wait up to `seconds` for a repair in progress."""
+        """Stop the thread, and wait up to `seconds` for a cleanup that is in progress."""
         self.stop()
         self._thread.join(seconds)
 
 
 class DatabaseRepairs:
-    """Implements `Repairer` with `tasks/lifecycle.py`. Its connection is open only during repairs."""
+    """Implements `Repairer` with `tasks/lifecycle.py`. It is connected only while it has work to do."""
 
     def __init__(self) -> None:
         self._connection: BaseDatabaseWrapper | None = None
@@ -207,16 +212,16 @@ class DatabaseRepairs:
         lifecycle.hand_back(queue.held_by(worker))
 
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
-        """Expire the process's leases on stream ranges, so that other workers can take them over."""
+        """Expire the process's leases on stream entries, so that other workers can take them over."""
         self._connect()
         leases.lapse(worker, stopped=stopped)
 
     def unregister_and_promote(self, worker: uuid.UUID) -> None:
         """
-        Delete the process's worker row and leader role, then promote the jobs that wait for slots or keys that it released.
+        Unregister the process, and queue the jobs that wait for concurrency slots or uniqueness keys it had freed.
 
-        Promotion cannot be left to the dispatcher, because processes may be crashing faster than a dispatcher is
-        elected.
+        Unregistering deletes its worker row and its leader role. The waiting jobs cannot be left to the process that
+        leads maintenance, because processes may be crashing faster than a leader is elected.
         """
         self._connect()
         sql.RESIGN.count(worker=worker)

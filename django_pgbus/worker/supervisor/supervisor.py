@@ -29,9 +29,9 @@ from django_pgbus.worker.supervisor.watchdog import Watchdog
 from django_pgbus.worker.supervisor.zombies import inherits_orphans, reap_orphans
 
 MAX_WAIT_SECONDS: Final = 1.0
-READ_INTERVAL_SECONDS: Final = 0.02  # read reports in batches, however fast the jobs are
+READ_INTERVAL_SECONDS: Final = 0.02  # the pause that lets reports from worker processes accumulate into a batch
 SHUTDOWN_MARGIN_SECONDS: Final = 5.0  # added to the grace period, for cancelling jobs, requeueing them and exiting
-FINAL_REPAIR_SECONDS: Final = 10.0  # at exit, how long pending repairs may wait for the database
+FINAL_REPAIR_SECONDS: Final = 10.0  # how long the exiting supervisor keeps trying to requeue unfinished jobs
 REPAIR_AFTER_KILL_SECONDS: Final = 1.0
 REPAIR_WAIT_SECONDS: Final = 5.0  # how long a new process waits for its predecessor's jobs to be requeued
 FIRST_BACKOFF_SECONDS: Final = 0.25
@@ -39,7 +39,8 @@ MAX_BACKOFF_SECONDS: Final = 10.0
 HEALTHY_AFTER_SECONDS: Final = 10.0  # a process that ran this long resets the restart backoff
 QUICK_EXIT_SECONDS: Final = 1.0
 MAX_BURST_FAILURES: Final = 5  # consecutive failed starts after which a --burst worker gives up
-# If a loop iteration takes longer, the supervisor itself was suspended, so missing reports do not indicate a stall.
+# If an iteration of the main loop takes longer than this, the supervisor itself was suspended. The lack of reports from
+# worker processes during that time then does not mean that they have stalled.
 SUSPENDED_AFTER_SECONDS: Final = 5.0
 
 
@@ -94,7 +95,7 @@ class Supervisor:
         self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)
         self._renewer = LeaseRenewer(plan.process)
         self._renew = renew or self._renewer.submit
-        self._next_check_at = float("inf")  # when the next monitor check is due
+        self._next_check_at = float("inf")  # when to check the processes for stalls and timeouts again
         self._main = main
         self._starts = starts
         # When the main loop last ran. Infinite at first, so that /live succeeds while `runworker` waits for migrations.
@@ -148,6 +149,7 @@ class Supervisor:
         )
 
     def _iterate(self) -> None:
+        """Run the main loop once: wait, handle stop requests and exits, start due processes, and check for stalls."""
         self._wait()
         now = time.monotonic()
         if now > self._last_iteration_at + SUSPENDED_AFTER_SECONDS:
@@ -225,7 +227,7 @@ class Supervisor:
             child.ask(level)
 
     def _handle_exit(self, slot: ProcessSlot, child: Child, code: int, now: float) -> None:
-        """Clean up after an exited worker process, queue the repair of its jobs, and schedule its replacement."""
+        """Clean up after an exited worker process, have its jobs requeued, and schedule its replacement."""
         child.collect()
         state = child.ledger
         why = exit_reason(
@@ -241,7 +243,8 @@ class Supervisor:
         slot.child, slot.watchdog, slot.repair, slot.monitors = None, None, None, ()
         orderly = not held and why in {ExitReason.DONE, ExitReason.RECYCLED}
         child.end_programs(orderly=orderly)  # Do this first, so that no subprocess overlaps the retry of its job.
-        # Repair even if no jobs are known: the process may have held stream ranges, or jobs that it had not yet reported.
+        # After an unclean exit, clean up in the database even if the process had no known jobs. It may have leased
+        # stream entries, or claimed jobs that it had not yet reported.
         if not orderly:
             slot.repair = Repair(ending=why, worker=child.id, held=held, timed_out=state.timed_out)
             self._repairs.submit(slot.repair)

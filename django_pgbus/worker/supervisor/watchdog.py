@@ -31,7 +31,11 @@ class Watchdog:
         self.stalled = False
 
     def check(self, now: float) -> float | None:
-        """Send a signal if a stall has begun or ended. Return the time of the next check, or None during a stall."""
+        """
+        Send the Django signal `worker_stalled` or `worker_resumed` if heartbeats have stopped or resumed.
+
+        Return the time of the next check, or None while the process is stalled.
+        """
         child = self._child
         limit = max(self._lease, STARTUP_SECONDS) if child.ledger.phase == "starting" else self._lease
         elapsed = now - child.reported_at
