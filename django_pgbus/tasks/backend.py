@@ -54,7 +54,7 @@ class PgbusBackend(BaseTaskBackend):
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        # Keyed by id(), because comparing two tasks takes longer than validating one.
+        # The tasks that passed validation. Keyed by id(), because comparing two tasks takes longer than validating one.
         self._valid: dict[int, AnyTask] = {}
         # A subclass's validate_task() may give a different answer each time, so it is never cached.
         self._caches_validation = type(self).validate_task is PgbusBackend.validate_task
@@ -64,11 +64,11 @@ class PgbusBackend(BaseTaskBackend):
         checked_queue(task.queue_name)
         _check_priority(task.priority)
         _check_run_after(task.run_after)
-        # Django's check accepts only a datetime.
+        # Hide a timedelta `run_after` from Django's validation, which accepts only a datetime.
         super().validate_task(changed(task, run_after=None) if isinstance(task.run_after, timedelta) else task)
 
     def _validate_once(self, task: AnyTask) -> None:
-        """Call validate_task() and cache a success. A task with `run_after` is not cached, as it can become invalid."""
+        """Call validate_task() and cache a success. A task with `run_after` is not cached: its date can go out of range."""
         if self._valid.get(id(task)) is task:
             return
         self.validate_task(task)
@@ -81,8 +81,9 @@ class PgbusBackend(BaseTaskBackend):
         """
         Store a job in the caller's transaction and return its result.
 
-        An invalid task or argument raises InvalidTask or InvalidPayload before any SQL. A unique or limited task raises
-        JobNotUnique or ConcurrencyLimitExceeded if its `on_conflict` option requires that; nothing is stored then.
+        An invalid task or argument raises InvalidTask or InvalidPayload before any SQL. A task with a uniqueness key or a
+        concurrency limit raises JobNotUnique or ConcurrencyLimitExceeded if its `on_conflict` option requires that;
+        nothing is stored then.
         """
         self._validate_once(task)
         path = checked_path(task)
@@ -124,7 +125,8 @@ class PgbusBackend(BaseTaskBackend):
         """Return the result of a job in any state. An unknown or malformed id raises TaskResultDoesNotExist."""
         id = results.parsed_id(result_id)
         found = None if id is None else lifecycle.find(id)
-        if found is None or found.topic is not None:  # Jobs with a topic run handlers, not tasks.
+        # A job with a topic runs an event or stream handler, so it has no task result.
+        if found is None or found.topic is not None:
             raise TaskResultDoesNotExist(result_id)
         return results.stored(found, self.alias)
 
@@ -167,7 +169,8 @@ def _check_run_after(run_after: Any) -> None:
     if not isinstance(run_after, (datetime, timedelta)):
         raise InvalidTask(f"run_after must be a datetime or a timedelta, got {type(run_after).__name__}.")
     try:
-        # PostgreSQL accepts a wider range of dates than Python, so such a value could not be read back.
+        # Check that the due time fits in a Python datetime. PostgreSQL would store a later one, but it could not be read
+        # back.
         (datetime.now(UTC) + run_after if isinstance(run_after, timedelta) else run_after).astimezone(UTC)
     except (OverflowError, ValueError):
         raise InvalidTask("run_after must be within the years 1 to 9999.") from None

@@ -23,7 +23,8 @@ from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import limits, transactional_paths
 
-# A function without these opcodes returns a constant. They are matched as substrings, since new Pythons add variants.
+# Opcodes that read variables, import or define functions. A key function without them always returns the same key. They
+# are matched as substrings, since new Python versions add variants.
 NON_CONSTANT_OPCODES: Final = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "LOAD_NAME", "IMPORT_NAME", "MAKE_FUNCTION")
 GENERATOR_OR_ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
@@ -106,7 +107,7 @@ def check_limits() -> Iterator[CheckMessage]:
 
 
 def _constant_key(path: str, limit: Limit) -> str | None:
-    """Return the key of a limit if every job of the task has the same, else None."""
+    """Return the task's concurrency key if it is the same for all arguments, otherwise None."""
     if limit.key is None:
         return path
     if not isinstance(limit.key, FunctionType) or limit.key.__code__.co_flags & GENERATOR_OR_ASYNC_FLAGS:

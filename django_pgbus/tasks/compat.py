@@ -61,7 +61,7 @@ else:
     DEFAULT_TASK_QUEUE_NAME = django_tasks.DEFAULT_TASK_QUEUE_NAME
     task_backends = django_tasks.task_backends
 
-# Generic for type checkers only: Django's own classes cannot be subscripted.
+# These aliases have type parameters only for type checkers, because Django's classes cannot be subscripted at run time.
 if TYPE_CHECKING:
     AnyTask = Task[..., Any]
     AnyTaskResult = TaskResult[..., Any]

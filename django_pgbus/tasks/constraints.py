@@ -48,7 +48,7 @@ class BoundLimit:
 
     @property
     def terms(self) -> Terms:
-        """Return the limit as it was declared when the job was enqueued."""
+        """Return the concurrency limit as it was declared when the job was enqueued."""
         return Terms(name=self.name, to=self.to, duration=self.duration)
 
 
@@ -62,7 +62,7 @@ class Constraints:
 
     @property
     def at_entrance(self) -> bool:
-        """Return True if the job is unique or limited, and so must go through admission when it is enqueued."""
+        """Return True if the enqueue must check a uniqueness key or a concurrency limit (see `lifecycle.enter`)."""
         return self.unique is not None or self.limit is not None
 
     @property
@@ -96,7 +96,7 @@ def read(text: str) -> Constraints:
     """
     Parse a job's stored constraints. Raise ValueError if they are invalid.
 
-    Unknown fields are ignored, because a newer version may write additional ones during a rolling deploy.
+    Unknown fields are ignored, because a newer pgbus release may write additional ones during a rolling deploy.
     """
     parts = json.loads(text)
     if not isinstance(parts, dict):
@@ -148,7 +148,7 @@ def readable(text: str | None) -> Constraints:
 
 
 def declares_any(task: AnyTask) -> bool:
-    """Return whether a task is unique or limited."""
+    """Return whether a task declares a uniqueness key or a concurrency limit."""
     return getattr(task, "unique", None) is not None or getattr(task, "limit", None) is not None
 
 
@@ -198,6 +198,7 @@ def _compute_key(
     args: Sequence[Any],
     kwargs: Mapping[str, Any],
 ) -> str:
+    """Call a key function with the job's arguments and validate the key. Without a function, use the task's path."""
     if function is None:
         return task.module_path
     try:
@@ -220,16 +221,18 @@ FALLBACK_TERMS = Terms(name="", to=1, duration=DURATION.total_seconds())
 
 def terms_of(path: str, constraints: str) -> Terms:
     """
-    Return the limit to apply to a parked job. The code loaded in this process takes precedence over the stored limit.
+    Return the concurrency limit to apply to a job that is waiting for a slot.
+
+    The limit that the task declares in this process takes precedence over the one stored with the job.
 
     - If the task cannot be imported here, use the stored limit. The job then fails with the import error when it runs.
-    - If the task no longer declares a limit, return terms without a limit.
+    - If the task no longer declares a limit, return a `Terms` that allows any number of jobs.
     - If the stored constraints are invalid, use a limit of 1. The job then fails its attempt instead of blocking
       others.
     """
     try:
         stored_constraints = read(constraints)
-    except Exception:  # The column was edited manually.
+    except Exception:  # The `constraints` column is invalid, for example after a manual edit.
         return FALLBACK_TERMS
     return (
         FALLBACK_TERMS
@@ -253,7 +256,7 @@ def _current_terms(path: str, stored_constraints: Constraints, limit: BoundLimit
 
 
 def as_declared_now(path: str, stored_constraints: Constraints) -> Constraints:
-    """Return the constraints for a redriven job: its original keys, with the limit that the task declares now."""
+    """Return the constraints for re-enqueueing a dead letter: its original keys, with the task's current limit."""
     if stored_constraints.limit is None:
         return stored_constraints
     terms = _current_terms(path, stored_constraints, stored_constraints.limit)

@@ -11,14 +11,15 @@ from django.utils.module_loading import module_has_submodule
 
 from django_pgbus import signals
 
-MODULES: Final = ("streams", "handlers")  # Streams come first, because handlers may refer to them.
+# The modules to import from each app. Streams come first, because handlers may refer to them.
+MODULES: Final = ("streams", "handlers")
 
 
 def autodiscover(modules: Sequence[str] = MODULES, *, announce: bool = True) -> dict[str, Exception]:
     """
     Import these modules from every installed app. Return {module name: exception} for the imports that failed.
 
-    A failed import does not stop the others. It sends `handlers_not_loaded`, unless `announce` is false.
+    A failed import does not stop the others. It sends the `handlers_not_loaded` signal, unless `announce` is false.
     """
     failed: dict[str, Exception] = {}
     for app in apps.get_app_configs():

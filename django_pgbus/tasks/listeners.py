@@ -67,7 +67,8 @@ def _is_written(level: int) -> bool:
 
 def asks_for_debug(handler: logging.Handler) -> bool:
     """Return whether the handler writes only when DEBUG is on."""
-    return RequireDebugTrue in map(type, handler.filters)  # Called for every job, so it avoids a generator.
+    # map() is faster than a generator, and this runs for every job.
+    return RequireDebugTrue in map(type, handler.filters)
 
 
 def _is_unpatched(method: Any) -> bool:

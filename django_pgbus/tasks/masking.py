@@ -45,7 +45,8 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
     positional, rest, named, others = _parameters(task.func, task.takes_context)
     names = [*positional[: len(args)], *[rest] * (len(args) - len(positional))]
     if _has_injected_arguments(task, args, kwargs):
-        names = [next(iter(hidden))] * len(args)  # Any of them may be the sensitive one.
+        # Mask all positional arguments, because any of them may be the sensitive one.
+        names = [next(iter(hidden))] * len(args)
     return (
         [MASK if name in hidden else value for name, value in zip(names, args, strict=True)],
         {

@@ -20,7 +20,8 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 
-# The same limit as Ruby's JSON parser, and far below the recursion limits of Python and PostgreSQL.
+# The deepest nesting allowed. It is the same as in Ruby's JSON parser, and far below the recursion limits of Python and
+# PostgreSQL.
 MAX_DEPTH: Final = 100
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
@@ -59,6 +60,7 @@ def deeper_than(limit: int, value: Any) -> bool:
 
 
 def _plain(value: Any, ancestors: list[int]) -> Any:
+    """Convert one value recursively. `ancestors` has the id() of each enclosing container, to check cycles and depth."""
     if value is None or value is True or value is False:
         return value
     if isinstance(value, str):
@@ -130,7 +132,7 @@ def _string(value: str, contains: str) -> str:
 def _integer(value: int) -> int:
     try:
         int.__repr__(value)
-    except ValueError:  # Exceeds sys.get_int_max_str_digits(), so the worker could not parse it either.
+    except ValueError:  # The integer exceeds sys.get_int_max_str_digits(), so the worker could not parse it either.
         raise _InvalidValue("is an integer with too many digits for Python to serialize", "Pass hex(value).") from None
     return int(value)
 
@@ -145,6 +147,7 @@ def _type_with_article(value: Any) -> str:
 
 
 def _remedy_for(value: Any) -> str:
+    """Return advice on what to pass instead of this value, which is not JSON serializable."""
     # Imported here, since a module with tasks may be imported before Django is set up.
     from django.db.models import Model, QuerySet
     from django.utils.functional import Promise

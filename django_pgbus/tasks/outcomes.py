@@ -75,7 +75,8 @@ class HeldMessage:
 
     id: int
     delivery: int
-    claimed_at: int | None = None  # see `Token`; None matches any claim with this delivery number
+    # When the job was claimed (see `Token`). If None, `delivery`, the number of the claim, alone identifies it.
+    claimed_at: int | None = None
     started: bool = False
     suspect: bool = False
     running: bool | None = None  # whether the job was running when the process exited; None if unknown
@@ -108,7 +109,9 @@ Entered = Enqueued | HeldElsewhere | LimitReached
 @dataclass(slots=True, kw_only=True)
 class PickedUp:
     """
-    The result of acquiring slots, keys and event claims for claimed jobs. Only the jobs in `taken` may run.
+    The result of acquiring the locks that claimed jobs need before they run. Only the jobs in `taken` may run.
+
+    The locks are concurrency slots, uniqueness keys, and the claims that let an idempotent handler process an event once.
 
     parked: moved to the parked jobs, to wait for a slot or key.
     dropped: discarded because another job holds the uniqueness key.
@@ -128,11 +131,11 @@ class PickedUp:
 
     @property
     def gone(self) -> list[Delivery]:
-        """Return the deliveries that this process no longer holds."""
+        """Return the claimed jobs that this process no longer holds."""
         return [*self.parked, *self.dropped, *self.lost, *self.skipped, *self.waiting]
 
     def add(self, more: PickedUp) -> None:
-        """Append the deliveries of another result to this one."""
+        """Append the jobs of another `PickedUp` to the lists of this one."""
         for name in self.__slots__:
             getattr(self, name).extend(getattr(more, name))
 
@@ -140,7 +143,7 @@ class PickedUp:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Redriven:
     """
-    The result of redriving dead letters.
+    The result of redriving (re-enqueueing) dead letters.
 
     ids: the jobs that were enqueued again.
     refused: for each job that remains a dead letter, the uniqueness key or limit that rejected it.

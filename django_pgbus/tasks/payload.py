@@ -59,7 +59,7 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
 def decode(text: str) -> tuple[list[Any], dict[str, Any]]:
     """Return the stored (args, kwargs). Raises InvalidPayload if they cannot be decoded."""
     document = decode_value(text)
-    if isinstance(document, dict):  # Matching a pattern takes three times as long.
+    if isinstance(document, dict):  # A `match` statement would take three times as long.
         args, kwargs = document.get("args"), document.get("kwargs")
         if isinstance(args, list) and isinstance(kwargs, dict):
             return args, kwargs
@@ -108,7 +108,8 @@ def _fast(value: Any) -> tuple[bytes, Any] | None:
     """Return the JSON and its decoded value, or None if the value must go through `made_plain` first."""
     try:
         raw, decoded = _through_orjson(value) or _through_json(value)
-        # An escaped backslash followed by "u0000" also matches here. `made_plain` accepts it.
+        # PostgreSQL cannot store NUL (\u0000). A literal backslash followed by "u0000" also fails this test, but the slow
+        # path, `made_plain`, then accepts it.
         if decoded == value and b"\\u0000" not in raw:
             brackets = raw.count(b"[") + raw.count(b"{")
             if brackets <= MAX_DEPTH or not deeper_than(MAX_DEPTH, value):

@@ -22,7 +22,7 @@ from django_pgbus.uniqueness.policy import Unique
 # The function attribute in which decorators below `@task` store their options.
 OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
 
-# The second argument is the TaskResult of a task, the Event of a handler.
+# A function that returns the retry delay. It takes the exception, and the task's TaskResult or the handler's Event.
 Backoff = Callable[[BaseException, Any], float | timedelta | None]
 
 

@@ -1,9 +1,10 @@
 """
 Build Django's `TaskResult` for a job.
 
-READY covers jobs that are queued, delayed, parked or waiting for a retry. FAILED covers dead letters and discarded jobs.
-`worker_ids` has one entry per attempt, which is empty if that attempt is no longer stored. A result can always be built:
-a task that cannot be imported gets a placeholder (`missing.py`), and unreadable arguments are shown as empty.
+READY covers jobs that are queued, delayed, or waiting for a retry, a concurrency slot or a uniqueness key. FAILED covers
+dead letters and discarded jobs. `worker_ids` has one entry per attempt, which is empty if that attempt is no longer
+stored. A result can always be built: a task that cannot be imported gets a placeholder (`missing.py`), and unreadable
+arguments are shown as empty.
 """
 
 from __future__ import annotations
@@ -150,7 +151,8 @@ def _status(found: Any) -> TaskResultStatus:
 def _workers(found: Any, past: History) -> list[str]:
     if not found.attempts:
         return []
-    # The error history omits a running or successful attempt, but may include a discarded one.
+    # Check whether the error history already lists the latest attempt. It never lists a running or successful one, but
+    # may list one after which the job was discarded.
     recorded = past.entries and past.entries[-1].get("attempt") == found.attempts
     if found.worker and (found.state in {"running", "succeeded"} or not recorded):
         return [*past.workers(found.attempts - 1), str(found.worker)]

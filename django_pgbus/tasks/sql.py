@@ -1,8 +1,9 @@
-"""Job statements that span several tables or components, such as finding a job and admitting a unique or limited job."""
+"""Job statements that span several tables, such as finding a job, or inserting one with a uniqueness key or a limit."""
 
 from django_pgbus.postgres import Statement
 
-# One statement uses one snapshot, so a job that is moving between tables is found in exactly one of them.
+# Finds a job by id in all job tables. One statement uses one snapshot, so a job that is moving between tables is found in
+# exactly one of them.
 FIND = Statement(
     sql="""
     SELECT CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
@@ -49,9 +50,9 @@ FIND = Statement(
 )
 
 # Inserts unique and limited jobs. A job whose uniqueness key is already held is not inserted. A limited job gets the
-# slot that was reserved for it (`ordinal`), or is parked if it has none. Keys are taken in ascending order, so two
-# callers that take many keys cannot deadlock. A redriven job keeps its id, error history and enqueue time, and
-# continues its delivery numbers.
+# slot that was reserved for it (`ordinal`), or is parked (stored to wait for a slot) if it has none. Keys are taken in
+# ascending order, so two callers that take many keys cannot deadlock. A re-enqueued dead letter keeps its id, error
+# history, enqueue time and count of claims (`delivery`).
 ENTER = Statement(
     sql="""
     WITH asked AS (
@@ -145,7 +146,8 @@ GIVE_IDS = Statement(
     """
 )
 
-# Returns a string that changes whenever commits may have been lost. See queues/sql/__init__.py.
+# Returns a string that changes after a restart, crash recovery or failover, any of which can lose commits. See
+# queues/sql/__init__.py.
 SERVER = Statement(
     sql="""
     SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
@@ -177,7 +179,8 @@ FREE_BATCH_KEYS = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Checks cheaply whether there are any delayed jobs, parked jobs, or slots with an expired lease (`silent`).
+# Checks cheaply whether there are any delayed jobs, jobs waiting for a concurrency slot or uniqueness key (`parked`), or
+# concurrency slots with an expired lease (`silent`).
 ANY_WAITING = Statement(
     sql="""
     SELECT EXISTS (SELECT 1 FROM pgbus_delayed) AS delayed,

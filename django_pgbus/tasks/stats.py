@@ -3,7 +3,8 @@ Read-only queries that list, search and count jobs in every state, for the admin
 
 Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
 shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
-`parked`, `dead` or `done`. Callers pass the places that the user has permission to see.
+`parked` (waiting for a concurrency slot or uniqueness key), `dead` or `done`. Callers pass the places that the user has
+permission to see.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ DELAYED: Final = "delayed"
 PARKED: Final = "parked"
 DEAD: Final = "dead"
 DONE: Final = "done"
-OPEN: Final = (LINE, DELAYED, PARKED, DEAD)  # every place except the archive
+OPEN: Final = (LINE, DELAYED, PARKED, DEAD)  # every job table except the archive
 PLACES: Final = (*OPEN, DONE)
 STATES: Final = {
     "ready": LINE,
@@ -144,7 +145,7 @@ class JobDetails:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AtKey:
-    """The ids of the jobs that are parked on a key, hold one of its slots or hold its lock, and of batches that hold it."""
+    """The ids of the jobs and batches that hold or wait for one concurrency or uniqueness key."""
 
     parked: tuple[int, ...] = ()
     slots: tuple[int, ...] = ()
@@ -171,12 +172,12 @@ class Counts:
 
 
 def newest(places: Sequence[str], limit: int, below: int = NEWEST_OF_ALL) -> Look:
-    """Find the newest `limit` jobs in these places whose ids are less than `below`."""
+    """Find the newest `limit` jobs in these tables (`places`) whose ids are less than `below`."""
     return _search(_states_of(places), limit=limit, reach=limit, within=below)
 
 
 def named(text: str, places: Sequence[str], limit: int, reach: int, below: int = NEWEST_OF_ALL) -> Look:
-    """Find jobs whose task path or topic contains `text`, among the newest `reach` jobs of each place."""
+    """Find jobs whose task path or topic contains `text`, among the newest `reach` jobs of each table."""
     return Look() if "\x00" in text else _search(_states_of(places), limit=limit, reach=reach, below=below, text=text)
 
 
@@ -196,7 +197,8 @@ def page(
     wanted = list(dict.fromkeys(states))
     places = _places_of(wanted)
     filtered = queue or text or set(wanted) != set(_states_of(places))
-    # Running jobs are usually the oldest in their queue, so a newest-first scan would reach them last.
+    # Look up running jobs directly. They are usually the oldest in their queue, so a newest-first scan would reach them
+    # last.
     running = queue_stats.running_ids() if wanted == ["running"] else None
     if running is not None:
         before = min(before, max(running, default=0) + 1)
@@ -225,7 +227,7 @@ def at_key(key: str, limit: int) -> AtKey:
 
 
 def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[Job]:
-    """Return the jobs with these ids, highest id first. Jobs that are not in one of `places` are omitted."""
+    """Return the jobs with these ids, highest id first. Jobs outside the tables named in `places` are omitted."""
     return [Job(**row._asdict()) for row in stats_sql.JOBS.rows(ids=list(ids), places=list(places))]
 
 
@@ -274,7 +276,11 @@ def _search(
     text: str = "",
     among: Sequence[int] | None = None,
 ) -> Look:
-    """Scan the newest `reach` rows with ids below `within` in each place. Return up to `limit` matches below `below`."""
+    """
+    Find the ids of up to `limit` jobs that match the filters and have ids less than `below`.
+
+    In each job table, only the newest `reach` rows with ids less than `within` are scanned.
+    """
     rows = stats_sql.FOUND.rows(
         places=_places_of(states),
         states=list(states),

@@ -7,9 +7,9 @@ the previous page, so every page costs the same. One statement finds the ids of 
 
 from django_pgbus.postgres import Statement
 
-# State, queue and task path are not indexed, so this scans the newest `reach` rows below `within` in each table. `unseen`
-# is the highest id that the scan did not reach. A single statement has one snapshot, so a job that moves between tables
-# meanwhile is found once.
+# Finds the ids of the jobs that match a search. State, queue and task path are not indexed, so this scans the newest
+# `reach` rows below `within` in each table. `unseen` is the highest id that the scan did not reach. A single statement
+# has one snapshot, so a job that moves between tables meanwhile is found once.
 FOUND = Statement(
     sql="""
     SELECT unseen.id AS unseen, found.id
@@ -172,8 +172,9 @@ FOUND = Statement(
     """
 )
 
-# The jobs that are parked on these keys, in promotion order, and the jobs and batches that hold them. `due_at` is NULL for
-# every job that can be promoted; it is in the ORDER BY only to match the index.
+# The jobs that wait for these concurrency or uniqueness keys, in the order in which they will get them, and the jobs and
+# batches that hold them. `due_at` is NULL for every waiting job that is already due; it is in the ORDER BY only to match the
+# index.
 AT_KEYS = Statement(
     sql="""
     (
@@ -226,7 +227,8 @@ AT_KEYS = Statement(
     """
 )
 
-# A single statement has one snapshot, so each job appears in exactly one table. Errors are read only for these rows.
+# Reads the rows of a job list by id. A single statement has one snapshot, so each job appears in exactly one table.
+# Errors are read only for these rows.
 JOBS = Statement(
     sql="""
     SELECT message.id, 'line' AS place,
@@ -327,7 +329,8 @@ JOB = Statement(
     """
 )
 
-# The numbers of parked and archived jobs, each capped at `limit` + 1. `queues.stats` counts the other states.
+# The numbers of archived jobs and of jobs waiting for a concurrency slot or uniqueness key, each capped at `limit` + 1.
+# `queues.stats` counts the other states.
 COUNTS = Statement(
     sql="""
     SELECT (

@@ -1,9 +1,10 @@
 """
-Periodic repairs for parked jobs, slots, uniqueness keys and batches.
+Periodic sweeps that unblock waiting jobs and clean up concurrency slots, uniqueness keys and batches.
 
-Parked jobs are normally promoted right after the commit that frees their slot or key. These sweeps catch up if a
-process died between the two steps. Each sweep does a bounded amount of work and is safe to run in two processes at
-once. A sweep remembers where it stopped only so that its next run can continue there.
+A job that waits for a concurrency slot or a uniqueness key is *parked*. It is normally *promoted* (moved to its queue)
+right after the commit that frees the slot or key. These sweeps catch up if a process died between the two steps. Each
+sweep does a bounded amount of work and is safe to run in two processes at once. A sweep remembers where it stopped only
+so that its next run can continue there.
 """
 
 from __future__ import annotations
@@ -27,7 +28,10 @@ MAX_PAGES: Final = 10  # pages of keys, slots or batches per sweep
 
 class GoOn:
     """
-    Moves overdue delayed jobs, requeues unresponsive slot holders, and promotes parked jobs whose slot or key is free.
+    Unblocks jobs that should be able to run.
+
+    It moves due delayed jobs to their queues, requeues jobs whose concurrency slot has an expired lease, and queues
+    waiting jobs whose slot or uniqueness key is free.
 
     If there is nothing to check, the sweep costs one statement.
     """
@@ -37,7 +41,7 @@ class GoOn:
 
     def sweep(self) -> int:
         """
-        Return the number of jobs that were moved, requeued or promoted. Each step runs in a separate transaction.
+        Run the sweep, and return how many jobs it moved to a queue. Each step runs in a separate transaction.
 
         Locks: messages (skipping), delayed (skipping), semaphores (skipping), semaphore_slots,
         blocked_executions (skipping), uniqueness_keys, levels.
@@ -67,7 +71,7 @@ class GoOn:
 
 
 class SlotReaper:
-    """Frees the slots of jobs that no longer exist, and promotes the jobs that wait for those slots."""
+    """Frees the concurrency slots of jobs that no longer exist, and queues the jobs that wait for those slots."""
 
     def __init__(self) -> None:
         self._after = 0
@@ -89,7 +93,7 @@ class SlotReaper:
 
 
 class KeyReaper:
-    """Frees the uniqueness keys of jobs that no longer exist, and promotes the jobs that wait for those keys."""
+    """Frees the uniqueness keys of jobs that no longer exist, and queues the jobs that wait for those keys."""
 
     def __init__(self) -> None:
         self._after = ""
@@ -144,7 +148,7 @@ def free_batch_keys() -> int:
 
 
 class SemaphoreForgetter:
-    """Deletes the semaphores that no job holds or waits for."""
+    """Deletes the semaphores (one row per concurrency key) that no job holds or waits for."""
 
     def __init__(self) -> None:
         self._after = ""
@@ -153,8 +157,8 @@ class SemaphoreForgetter:
         """
         Delete the next unused semaphores, and return the count.
 
-        Other processes skip a locked semaphore when they promote jobs, so this sweep then promotes for each one it
-        locked.
+        Afterwards, queue any jobs that wait for a semaphore that this sweep locked. Another process that tried to queue
+        them meanwhile has skipped the locked row.
 
         Locks: semaphores (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """

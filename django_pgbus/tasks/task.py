@@ -69,6 +69,7 @@ class PgbusTask(AnyTask):
     limit: Limit | None = None
 
     def __post_init__(self) -> None:
+        """Merge in the options of decorators below `@task`, validate all options, and record them for system checks."""
         # super() does not work here, because slots=True replaces the class with a new one.
         Task.__post_init__(self)
         from_decorators = getattr(self.func, OPTIONS_ATTRIBUTE, {})
@@ -116,7 +117,7 @@ class PgbusTask(AnyTask):
         return True
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Pickle the task by path, as Django 6.1 does. Its function cannot be pickled: the task took its name."""
+        """Pickle the task by path, as Django 6.1 does. Pickling the function would fail: its name refers to the task."""
         changes = {name: getattr(self, name) for name in ("priority", "backend", "queue_name", "run_after")}
         return _found_again, (self.module_path, changes)
 

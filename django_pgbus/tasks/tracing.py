@@ -22,7 +22,8 @@ from django_pgbus import signals
 from django_pgbus.queues.message import Delivery
 
 KEY: Final = "trace"  # the payload key that holds the headers
-MOST: Final = 8192  # characters in all header names and values; the size that W3C Baggage requires
+# The most characters allowed in all header names and values together. W3C Baggage requires support for this size.
+MOST: Final = 8192
 PART: Final = "tracing of a message"  # the `part` argument of `loop_failed` when a hook raises
 
 _START: Final = f',"{KEY}":'
@@ -59,7 +60,7 @@ class Running:
     queue: str = ""
     topic: str = ""  # the event's topic, or the stream's name
     group: str = ""  # the consumer group, for a stream handler
-    message: str = ""  # the id that the producer got: the event's id, or else the job's
+    message: str = ""  # the id that publish() or enqueue() returned: the event's id, or else the job's
     id: int = 0  # the job's id
     attempt: int = 1
     delivery: int = 1
@@ -67,7 +68,9 @@ class Running:
     waited: float | None = None  # seconds from becoming ready to the start of the run
     count: int = 1  # the number of entries, for a stream handler
     headers: Mapping[str, str] = field(default_factory=dict)
-    outcome: str = ""  # succeeded, failed (will be retried), dead, snoozed, superseded or handed_back
+    # One of succeeded, failed (will be retried), dead, snoozed, superseded (lost its lease) or handed_back (cancelled by
+    # a shutdown or a discard request).
+    outcome: str = ""
     exception: str = ""
     traceback: str = ""
 
@@ -80,7 +83,7 @@ class Hook:
     runs: Callable[[Running], AbstractContextManager[Any]] | None = None
 
 
-# Callers check this first and skip all tracing work when it is empty, as it is in most projects.
+# The registered hooks. Callers skip all tracing work when this is empty, as it is in most projects.
 hooks: tuple[Hook, ...] = ()
 
 
@@ -191,7 +194,7 @@ def carried(document: str, headers: Mapping[str, str]) -> str:
     """Return `document`, a non-empty JSON object, with the headers appended as its last key."""
     if not headers or not (taken := kept(headers)):
         return document
-    # Use compact separators: a payload that orjson would write differently has to be parsed twice.
+    # Use compact separators, as orjson does. payload.py parses a payload a second time if orjson would write it differently.
     return f"{document[:-1]}{_START}{json.dumps(taken, separators=(',', ':'))}}}"
 
 

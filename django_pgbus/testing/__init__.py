@@ -13,7 +13,7 @@ Helpers for testing code that uses tasks, events, streams and schedules.
 PgbusTestMixin offers these functions as TestCase methods. The pytest fixtures are pgbus_run_enqueued, pgbus_enqueued,
 pgbus_deliver_published, pgbus_consume_stream and pgbus_fire_schedules.
 
-The helpers work in a `TestCase`, in a `TransactionTestCase` and with pytest-django. They claim, run and settle jobs with the
+The helpers work in a `TestCase`, in a `TransactionTestCase` and with pytest-django. They claim, run and finish jobs with the
 worker's code, but use the test's connections and never close or reset them. The test's transaction stays usable after a
 task's SQL fails. Timeouts, leases and concurrent jobs need a real worker.
 

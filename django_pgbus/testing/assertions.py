@@ -23,7 +23,9 @@ MAX_LISTED: Final = 10
 
 def enqueued(task: AnyTask | str | None = None) -> list[AnyTaskResult]:
     """
-    Return the task results of all waiting jobs, oldest first. This includes delayed and parked jobs, and retries.
+    Return the task results of all waiting jobs, oldest first.
+
+    This includes delayed jobs, retries, and jobs that wait for a concurrency slot or a uniqueness key.
 
     Pass a task or its dotted path to list only the jobs of that task.
     """

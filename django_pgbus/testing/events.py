@@ -42,8 +42,8 @@ class Delivered:
     """
     One run of a handler.
 
-    `handler` is the handler's dotted path. `event` is the event, or the routed stream entry, that it received. `error` is
-    the exception that it raised, or None.
+    `handler` is the handler's dotted path. `event` is the event, or the stream entry (if its consumer group routes
+    entries into queues), that it received. `error` is the exception that it raised, or None.
     """
 
     handler: str
@@ -59,7 +59,7 @@ def deliver_published(
     raise_failures: bool = True,
 ) -> list[Delivered]:
     """
-    Run the handlers of published events and routed stream entries. Return one item per run, in order.
+    Run the handlers of published events, and of stream entries routed into queues. Return one item per run, in order.
 
     Events that the handlers publish are delivered too, but jobs that they enqueue need run_enqueued(). `queues` selects
     event queues by name or pattern, with or without the leading @, and defaults to all. The other arguments are those of

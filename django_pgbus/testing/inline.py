@@ -81,7 +81,7 @@ async def arun_enqueued(
 def run_all(
     wanted: Capsule, caller: str, *, include_delayed: bool, limit: int, raise_failures: bool
 ) -> Iterator[tuple[Delivery, BaseException | None]]:
-    """Run the jobs in these queues until none is left. Yield each delivery with its exception, or None if it had none."""
+    """Run the jobs in these queues until none is left. Yield each claimed job with the exception it raised, or None."""
     executor = _InlineExecutor()
     for count in itertools.count():
         delivery = _claim_next(wanted, executor.worker)
@@ -95,7 +95,8 @@ def run_all(
                 f"{caller} and {delivery.task} is still waiting. If it does not trigger itself, pass a higher limit."
             )
         if delivery.constraints is not None and not lifecycle.pick_up([delivery]).taken:
-            continue  # The job was parked again, dropped because its key is held, or skipped as a duplicate.
+            # The job must wait for a concurrency slot or uniqueness key, or was dropped or skipped as a duplicate.
+            continue
         error = executor.run_and_settle(delivery)
         if error is not None and (raise_failures or isinstance(error, KeyboardInterrupt)):
             raise error
@@ -113,8 +114,8 @@ def _claim_next(wanted: Capsule, worker: uuid.UUID) -> Delivery | None:
     """
     Claim the job that a single-threaded worker would run next, or return None.
 
-    Each call first promotes parked jobs, and then scans the queues from the start. A worker relies on commit hooks for
-    both, but a TestCase never commits.
+    Each call first queues the waiting jobs whose concurrency slot or uniqueness key is free, and then scans the queues
+    from the start. A worker relies on commit hooks for both, but a TestCase never commits.
     """
     _promote_and_finish_batches()
     paused = {row.queue for row in sql.PAUSED.rows()}
@@ -150,7 +151,7 @@ def _move_due_jobs(wanted: Capsule, *, include_delayed: bool) -> bool:
 
 
 def _promote_and_finish_batches() -> None:
-    """Finish the batches whose jobs have all ended, and promote the parked jobs whose slot or key is free."""
+    """Finish the batches whose jobs have all ended, and queue waiting jobs whose slot or uniqueness key is free."""
     if batches := counts.unfinished(0, MAX_BATCHES):
         lifecycle.finish_batches(batches)
     if waited_for := sql.WAITED_FOR.rows():
@@ -170,7 +171,7 @@ class _InlineExecutor(Executor):
         self._raised: BaseException | None = None
 
     def run_and_settle(self, delivery: Delivery) -> BaseException | None:
-        """Run one delivery and store its outcome. Return the exception that failed the attempt, or None."""
+        """Run one claimed job and store its outcome. Return the exception that failed the attempt, or None."""
         self._raised = None
         prepared: Any = self.prepare(delivery)
         outcome: Outcome = prepared.sync() if isinstance(prepared, Run) else prepared
@@ -199,7 +200,8 @@ class _InlineExecutor(Executor):
 
     @staticmethod
     def _settled_before(run: Run) -> bool:
-        # This check reconnects to the database, which would destroy the test's transaction.
+        # Inside a transaction, skip the check for whether the commit succeeded. It reconnects to the database, which
+        # would destroy the test's transaction.
         return not connections[database()].in_atomic_block and Executor._settled_before(run)
 
 

@@ -46,7 +46,7 @@ def pgbus_consume_stream(db: None) -> Callable[..., Any]:
 
 @pytest.fixture
 def pgbus_fire_schedules(db: None) -> Callable[..., Any]:
-    """Return `fire_schedules`, which enqueues the slots that are due at a given time, in the test's transaction."""
+    """Return `fire_schedules`, which enqueues the scheduled jobs due at a given time, in the test's transaction."""
     from django_pgbus.testing import fire_schedules
 
     return fire_schedules

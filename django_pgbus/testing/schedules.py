@@ -1,9 +1,10 @@
 """
 Fire schedules at a time that the test chooses.
 
-A new or resumed schedule counts from the database's clock, which a test cannot set. So fire_schedules() moves the next slot
-of each schedule that it has not seen to the test's time. It remembers the others by marker rows in pgbus_schedule_versions,
-which are rolled back or flushed together with the schedules; state in Python would leak into the next test.
+A new or resumed schedule counts from the database's clock, which a test cannot set. So fire_schedules() computes the next
+slot (run time) from the test's time for each schedule that it has not seen before. It remembers the schedules that it has
+seen by marker rows in pgbus_schedule_versions, which are rolled back or flushed together with the schedules; state in
+Python would leak into the next test.
 """
 
 from __future__ import annotations
@@ -24,11 +25,12 @@ from django_pgbus.testing import sql
 
 def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
     """
-    Enqueue the slots that are due at a time, and return the results of their jobs. run_enqueued() runs them.
+    Enqueue the scheduled jobs that are due at a time, and return their results. run_enqueued() runs them.
 
     `at` defaults to timezone.now(); a naive time is in the current time zone. A schedule counts from the first `at` that it
-    sees, so that call enqueues a job only if `at` is exactly a slot. Later calls apply the `missed` policy to the slots
-    since the previous call. If a schedule is broken, the others are fired and then its error is raised.
+    sees, so that call enqueues a job only if `at` is exactly a slot (one of the schedule's run times). Later calls apply
+    the `missed` policy to the slots since the previous call. If a schedule is broken, the others are fired and then its
+    error is raised.
     """
     now = _in_utc(at)
     registry.autodiscover()
@@ -62,7 +64,7 @@ def _in_utc(at: object) -> datetime:
 
 
 def _start_counting(now: datetime) -> None:
-    """Let unseen schedules count from `now`, and retry failing ones without the delay that a worker would keep."""
+    """Compute the next run time from `now` for schedules new to this test, and clear the retry delay of failing ones."""
     seen = {row.fingerprint for row in sql.SCHEDULE_MARKERS.rows()}
     for marker, schedule in _schedules_by_marker().items():
         if marker not in seen:
@@ -73,7 +75,11 @@ def _start_counting(now: datetime) -> None:
 
 
 def _schedules_by_marker() -> dict[str, ScheduleStats]:
-    """Return the schedules that can fire. A marker includes the next slot, so a schedule with a new timing is unseen."""
+    """
+    Return the schedules that can fire, keyed by the marker string that records that this test has seen them.
+
+    The marker includes the next run time, so a schedule whose timing has changed counts as not seen.
+    """
     return {
         f"t{schedule.id:x}-{microseconds(schedule.next_slot):x}": schedule
         for schedule in stats.newest(limit=stats.MAX_ROWS)

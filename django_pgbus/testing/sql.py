@@ -2,7 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# All waiting jobs (ready, delayed or parked), with the same columns as the query that loads a task result.
+# All waiting jobs (ready, delayed, or waiting for a concurrency slot or uniqueness key), with the same columns as the
+# query that loads a task result.
 WAITING = Statement(
     sql="""
     SELECT 'ready' AS state, message.id, message.queue, message.priority, message.task, message.backend,
@@ -30,7 +31,8 @@ WAITING = Statement(
     """
 )
 
-# Each handler's copy of each event, in any state. The oldest event comes first, and its copies are adjacent.
+# The jobs of published events (one per event and handler), in any state. The oldest event comes first, and the jobs of
+# one event are adjacent.
 PUBLISHED = Statement(
     sql="""
     SELECT copy.event_id, copy.topic, copy.payload, copy.enqueued_at, copy.attempts
@@ -48,7 +50,7 @@ PUBLISHED = Statement(
     """
 )
 
-# Events without subscribers are not stored. They are only counted by topic.
+# The number of events per topic that had no subscriber. Such events are counted but not stored.
 UNROUTED = Statement(
     sql="""
     SELECT counted.name AS topic, sum(counted.amount)::int AS events
@@ -67,7 +69,8 @@ PAUSED = Statement(
     """
 )
 
-# The keys that parked jobs wait for. A TestCase never commits, so run_enqueued() must promote these jobs itself.
+# The concurrency and uniqueness keys that jobs wait for. Such jobs are normally queued by an on_commit hook, but a
+# TestCase never commits, so run_enqueued() must queue them itself.
 WAITED_FOR = Statement(
     sql="""
     SELECT DISTINCT parked.waits_for, parked.key
@@ -139,7 +142,8 @@ SET_NEXT_SLOT = Statement(
     locks=("schedules",),
 )
 
-# The markers of fire_schedules() start with "t". Real fingerprints are hexadecimal.
+# The rows in which fire_schedules() records the schedules that it has seen. They start with "t", so they cannot be
+# confused with the table's real fingerprints, which are hexadecimal.
 SCHEDULE_MARKERS = Statement(sql="SELECT fingerprint FROM pgbus_schedule_versions WHERE starts_with(fingerprint, 't')")
 
 DELETE_SCHEDULE_MARKERS = Statement(

@@ -33,9 +33,10 @@ from django_pgbus.tasks.discovery import autodiscover
 from django_pgbus.testing import sql
 from django_pgbus.testing.inline import kept_apart
 
-# The time between checks for keys that another range holds.
+# How long to wait before checking again whether another consumer has released the ordering keys that the entries need.
 KEY_POLL_SECONDS: Final = 0.02
-# Stop after this many claims without progress. It takes one to see a gap, and another to prove that the gap is final.
+# Stop after this many claims without progress. One claim finds a gap in the stream's positions, and a second proves that
+# no open transaction can still fill it.
 MAX_IDLE_CLAIMS: Final = 2
 
 
@@ -57,8 +58,8 @@ def consume_stream(
     - `group`: run only this group. By default, all declared groups of the stream run.
     - `include_delayed`: also retry failed entries whose next attempt is not due yet.
     - `limit`: raise AssertionError if one group receives more than this many entries.
-    - `raise_failures`: by default, a failed entry is stored as a worker would store it, the rest of its range is
-      handled, and then the handler's exception is raised. With False, failures are only stored.
+    - `raise_failures`: by default, a failed entry is stored as a worker would store it, the other entries claimed with it
+      are handled, and then the handler's exception is raised. With False, failures are only stored.
     """
     name = stream if isinstance(stream, str) else stream.name
     chosen = _select_consumers(name, group)
@@ -121,7 +122,7 @@ class _InlineGroup:
     # --- claiming -----------------------------------------------------------------------------------------
 
     def _handle(self) -> bool:
-        """Handle one retry entry or one range, and return whether the group made progress."""
+        """Retry one failed entry, or else claim and handle the next entries. Return whether the group made progress."""
         row, system = self._probe()
         if row.paused:
             return False
@@ -152,7 +153,7 @@ class _InlineGroup:
 
     def _probe(self) -> tuple[Any, str]:
         """
-        Probe the group and update which positions are final.
+        Read the consumer group's state, and update the position up to which no more entries can be committed.
 
         Return the group's row and the server's system identifier. Raises ConsumeRefused if the group is halted.
         """
@@ -240,7 +241,7 @@ class _InlineGroup:
     # --- routing ------------------------------------------------------------------------------------------
 
     def _route(self) -> bool:
-        """Route the available entries into queues, and return whether there may be more."""
+        """Enqueue the available entries as jobs, and return whether there may be more."""
         row, system = self._probe()
         seen: list[Any] = []
         with transaction.atomic(using=database()):
@@ -272,19 +273,19 @@ def _in_atomic_block() -> bool:
 
 
 class _InlineControl:
-    """The run control for tests, which never stops or interrupts a handler."""
+    """Replaces the worker's shutdown and timeout handling in tests. It never stops or interrupts a handler."""
 
     def stopping(self) -> bool:
-        """Return False."""
+        """Return False, because a test has no worker that could shut down."""
         return False
 
     def wait(self) -> bool:
-        """Sleep briefly while another range holds the keys."""
+        """Sleep briefly while another consumer holds the ordering keys that these entries need."""
         time.sleep(KEY_POLL_SECONDS)
         return True
 
     def limited(self, held: Range | Alone, timeout: float | None) -> AbstractContextManager[None]:
-        """Return a context manager that does nothing."""
+        """Return a context manager that does nothing, because timeouts are not enforced in tests."""
         return nullcontext()
 
     awaited = limited

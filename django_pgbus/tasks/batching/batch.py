@@ -66,7 +66,7 @@ class Progress:
 
     @property
     def outstanding(self) -> int:
-        """Return the number of jobs that have not ended, including parked jobs."""
+        """Return the number of jobs that have not ended, even if they wait for a concurrency slot or uniqueness key."""
         return max(0, self.total - self.done)
 
     @property
@@ -133,9 +133,10 @@ class Batch:
         self._on_conflict = on_conflict
         self._committed = False
         self._opened_in: Any = None  # the outermost `atomic` of the transaction that created the batch
-        self._in_doubt = False  # an async block raised while storing, so the batch may or may not exist
+        self._in_doubt = False  # True if `async with` raised while storing the batch, which may or may not exist
         self._block: Block | None = None
-        self._earlier_hooks: dict[str, int] = {}  # by alias: how many on_commit hooks predate the block
+        # For each database alias, the number of on_commit hooks registered before the `with` block.
+        self._earlier_hooks: dict[str, int] = {}
         self._lock = threading.Lock()
 
     def __repr__(self) -> str:
@@ -229,7 +230,8 @@ class Batch:
         Raise BatchError if an earlier block appeared to fail but did store the batch, because the reply to its COMMIT was
         lost or an async block was cancelled while storing. The caller is retrying, and would enqueue every job twice.
         """
-        # Identity is not enough: used as a decorator, one `atomic` object serves many transactions.
+        # Check whether this is still the transaction that created the batch. Comparing the `atomic` objects is not
+        # enough, because one that is used as a decorator serves many transactions.
         same_transaction = self._opened_in is block.outermost and block.has_commit_hook(self._on_commit)
         if self._new is not None and (self._in_doubt or not (self._committed or same_transaction)):
             if sql.FIND.row(id=id) is None:
@@ -250,6 +252,7 @@ class Batch:
         self._committed = True
 
     def _leave(self, block: Block, error: BaseException | None) -> None:
+        """End a sync `with` block: commit its transaction, or roll it back if the block or this method raised."""
         block.end()
         self._block = None
         will_commit = error is None and not block.is_broken
@@ -274,11 +277,12 @@ class Batch:
             raise late_error
 
     def _callback_queue(self) -> str | None:
-        """Return the queue of one of the callbacks, which a worker can be expected to serve."""
+        """Return a queue that probably has a worker, for the placeholder job of `hooks.py`: that of a callback, if any."""
         return next((callback.queue for callback in self._new.callbacks.values()), None) if self._new else None
 
     async def __aenter__(self) -> Batch:
-        # Under async_to_sync() the calling thread may be inside a transaction, which defers the block's hooks.
+        # Count the existing on_commit hooks in the sync thread. Under async_to_sync() that thread may be inside a
+        # transaction, so hooks that the block registers would run after the block.
         earlier_hooks = await sync_to_async(hooks.hook_counts, thread_sensitive=True)()
         current.set(self._begin(buffers=True))
         self._earlier_hooks = earlier_hooks
@@ -398,6 +402,7 @@ def _encoded(properties: Mapping[str, Any] | None) -> str:
 
 
 def _callback(event: str, task: Any) -> Callback:
+    """Validate a callback task and return its stored form. `event` is the argument's name, such as "on_success"."""
     if not isinstance(task, PgbusTask):
         kind = "a task of another backend" if isinstance(task, Task) else f"a {type(task).__name__}"
         raise InvalidTask(f"{event} must be a task that uses PgbusBackend, as in {event}=report, got {kind}.")

@@ -39,7 +39,7 @@ class BufferedJob:
 
 
 def check_ids(buffered: Sequence[BufferedJob]) -> None:
-    """Raise BatchError if the ids come from another server: after a failover, other jobs can get the same ones."""
+    """Raise BatchError if the database restarted or failed over since the job ids were reserved: it may reuse them."""
     if buffered and {one.server for one in buffered} != {SERVER.row().server}:
         raise BatchError(
             "The database server was restarted or replaced while this batch was being filled, so the ids of its jobs "
@@ -65,7 +65,7 @@ class Block:
         self.buffers = buffers
         self.refused: JobNotUnique | None = None
         self.ended = False
-        self.in_hook = False  # see for_hook()
+        self.in_hook = False  # True if this block was created by for_hook(), to run an on_commit hook
         self.outer: Block | None = None  # the enclosing block, if this one was opened inside an on_commit hook
         self.atomic: Any = None
         self._connection = None if buffers else connections[database()]
@@ -97,7 +97,7 @@ class Block:
             buffered, self._buffered = (
                 self._buffered,
                 [],
-            )  # Free them: a context may refer to the block for a long time.
+            )  # Drop the buffered jobs, because a copied context may keep this block alive for a long time.
             return buffered
 
     def check_connection(self) -> None:

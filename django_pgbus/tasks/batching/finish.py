@@ -26,7 +26,8 @@ from django_pgbus.tasks import tracing
 from django_pgbus.tasks.outcomes import HeldElsewhere
 from django_pgbus.uniqueness import keys
 
-MAX_ROUNDS: Final = 100  # per call of `finish`; the periodic sweep handles what is left
+# How often one call of `finish` checks its batches. A periodic sweep finishes any that are left.
+MAX_ROUNDS: Final = 100
 CALLBACK_NAMES: Final = ("on_finish", "on_success", "on_failure")
 
 
@@ -53,7 +54,9 @@ class NewBatch:
 
 def open_batch(new: NewBatch) -> int | HeldElsewhere:
     """
-    Store a batch in the caller's transaction and return its id. If its key is held, store nothing and return the holder.
+    Store a batch in the caller's transaction and return its id.
+
+    If another job or batch holds its uniqueness key, store nothing and return a value that names that job or batch.
 
     If another open transaction has taken the key, this waits for that transaction. Locks: none.
     """
@@ -70,7 +73,7 @@ def open_batch(new: NewBatch) -> int | HeldElsewhere:
 
 
 def _as_stored(callback: Callback) -> dict[str, Any]:
-    """Return a callback as a dict with the current tracing headers. The process that finishes the batch lacks them."""
+    """Return a callback as a dict. It includes the current tracing headers, because another process will enqueue it."""
     if not tracing.hooks:
         return asdict(callback)
     about = tracing.Sending(operation="create", destination=callback.queue, task=callback.task)
@@ -91,29 +94,29 @@ def open_again(id: int) -> bool:
 
 def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
     """
-    Finish each of these batches that has no outstanding jobs. Return how many finished, and the keys they released.
+    Finish each of these batches that has no outstanding jobs. Return their number and the freed uniqueness keys.
 
     Each batch is finished in a separate transaction, which also enqueues its callbacks. The counts are checked again
-    afterwards, because a worker that settled a job meanwhile skipped the locked batch.
+    afterwards, because a worker that ended a job meanwhile found the batch locked and did not try to finish it.
 
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
-    wanted = set(ids)
+    pending_ids = set(ids)
     finished, freed = 0, []
     for _ in range(MAX_ROUNDS):
-        unfinished = [one for one in counts.standing(wanted) if one.finished_at is None] if wanted else []
+        unfinished = [one for one in counts.standing(pending_ids) if one.finished_at is None] if pending_ids else []
         ended = [one.id for one in unfinished if not one.outstanding]
-        folded = [one.id for one in unfinished if one.outstanding and one.rows > counts.MANY_ROWS]
-        if not (ended or folded):
+        to_merge = [one.id for one in unfinished if one.outstanding and one.rows > counts.MANY_ROWS]
+        if not (ended or to_merge):
             break
         locked = False
-        for id in (*ended, *folded):
+        for id in (*ended, *to_merge):
             try:
                 row, found, got_lock = _finish_one(id)
             except Exception as error:
                 if is_connection_loss(error):
                     raise
-                wanted.discard(id)  # Leave it to the next sweep, and continue with the other batches.
+                pending_ids.discard(id)  # Leave it to the next sweep, and continue with the other batches.
                 signals.batch_not_finished.send_robust(sender=None, id=id, exception=error)
                 continue
             locked |= got_lock
@@ -125,7 +128,7 @@ def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
                 )
         if not locked:
             break  # Other processes have locked all these batches, and will check them again.
-        wanted &= {one.id for one in unfinished}
+        pending_ids &= {one.id for one in unfinished}
     return finished, freed
 
 
@@ -162,6 +165,7 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
 
 
 def _enqueue_callbacks(row: Any) -> None:
+    """Enqueue the callbacks that apply to the finished batch in `row`, passing each a summary of the batch."""
     ended = {"on_finish": True, "on_success": not row.failed, "on_failure": bool(row.failed)}
     argument = {
         "id": row.id,

@@ -25,13 +25,14 @@ from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_Q
 from django_pgbus.tasks.payload import encode
 from django_pgbus.tasks.task import PgbusTask, unchecked
 
-HOOKS_TIMEOUT: Final = timedelta(minutes=10)  # from the end of the block to the end of its last hook
+# The time allowed from the end of a batch's `with` block to the end of its last on_commit hook.
+HOOKS_TIMEOUT: Final = timedelta(minutes=10)
 
 Hook = Callable[[], Any]
 
 
 def hook_counts() -> dict[str, int]:
-    """Return how many hooks are registered on each open connection of this thread."""
+    """Return how many on_commit hooks are registered on each open connection of this thread."""
     return {one.alias: len(one.run_on_commit) for one in connections.all(initialized_only=True)}
 
 
@@ -39,7 +40,8 @@ def adopt_hooks(block: Block, earlier: Mapping[str, int], queue: str | None) -> 
     """
     Let the hooks registered since `earlier` (from hook_counts()) enqueue into the block's batch.
 
-    Call this at the end of the block, inside its transaction. `queue` is for the placeholder.
+    Call this at the end of the block, inside its transaction. `queue` is the queue for the placeholder job, which keeps
+    the batch open until the hooks have run.
     """
     found = [
         (connection, index)
@@ -57,7 +59,7 @@ def adopt_hooks(block: Block, earlier: Mapping[str, int], queue: str | None) -> 
 
 
 class _PendingHooks:
-    """The hooks of one block that have not run yet, and the placeholder that waits for them."""
+    """The on_commit hooks of a batch's block that have yet to run, and the placeholder job that keeps the batch open."""
 
     def __init__(self, block: Block, queue: str | None, *, count: int) -> None:
         self._block = block
@@ -81,7 +83,11 @@ class _PendingHooks:
         return run_in_batch
 
     def _hook_ended(self, *, aborts: bool) -> None:
-        """Delete the placeholder after the last hook. If a hook raised, Django skips the rest, so run it now."""
+        """
+        Delete the placeholder job after the last hook, so that the batch can finish.
+
+        `aborts` means that a hook raised and Django skips the rest. The placeholder then runs at once and fails the batch.
+        """
         self._count -= 1
         placeholder, batch = self._placeholder, self._block.id
         if placeholder is None or batch is None or (self._count and not aborts):
@@ -95,7 +101,7 @@ class _PendingHooks:
                 retrying(lambda: sql.DELETE_PLACEHOLDER.count(id=placeholder, batch=batch))
                 lifecycle.let_in_after_commit((), (), [batch])
 
-        # This logs a database error instead of raising it, which would cancel the application's later hooks.
+        # once_committed() logs database errors. Raising one would make Django skip the application's later hooks.
         wake.once_committed(settle)
 
 
@@ -132,7 +138,7 @@ def _unvalidated_task(func: Callable[..., Any]) -> AnyTask:
 
 @_unvalidated_task
 def hooks_not_completed(batch_id: int) -> None:
-    """Fail, because the hooks of a batch did not all run."""
+    """The task of the placeholder job. It runs only if a batch's on_commit hooks did not all run, and always fails."""
     raise BatchError(
         f"The on_commit hooks of batch {batch_id} did not all run: a hook raised, their process exited, or they took "
         f"more than {HOOKS_TIMEOUT.total_seconds():.0f} seconds. Jobs that the hooks were to enqueue may be missing."

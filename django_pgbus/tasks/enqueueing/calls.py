@@ -18,13 +18,16 @@ from django_pgbus.reprs import shorten
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.enqueueing import hints
 
-MAX_CACHED_KEYWORDS: Final = 50  # Calls with more keyword arguments would make the cache large.
+# The signature check is not cached for calls with more keyword arguments than this, to keep the cache small.
+MAX_CACHED_KEYWORDS: Final = 50
 
 
 def call_error(func: Callable[..., Any], positional: int, names: Collection[str] = ()) -> str | None:
     """Return why `func` cannot be called with this many positional arguments and these keywords, or None if it can."""
     if hasattr(func, "__wrapped__") and (hasattr(func, "__signature__") or type(func) is not FunctionType):
-        return None  # The signature may be an inner function's: functools.wraps() copies it, and proxies (wrapt) forward it.
+        # Skip the check, since the signature may be that of a wrapped function: functools.wraps() copies it, and proxies
+        # (wrapt) forward it.
+        return None
     try:
         inspect.signature(func, follow_wrapped=False).bind(*[None] * positional, **dict.fromkeys(names))
     except TypeError as error:

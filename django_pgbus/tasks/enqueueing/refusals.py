@@ -31,7 +31,7 @@ def error_of(task: str, refused: Entered) -> JobNotUnique | ConcurrencyLimitExce
 
 
 def not_unique(what: str, refused: HeldElsewhere) -> JobNotUnique:
-    """Return a JobNotUnique error that names the key's holder. `what` is the start of the message."""
+    """Return a JobNotUnique error that names the job or batch with the key. `what` is the start of the message."""
     holder = "" if refused.holder is None else str(refused.holder)
     by = f"job or batch {holder} holds" if holder else "a series of short-lived jobs held"
     return JobNotUnique(f"{what}: {by} the key {refused.key[:200]!r}.", key=refused.key, holder=holder)

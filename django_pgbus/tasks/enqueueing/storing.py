@@ -1,8 +1,9 @@
 """
 Store validated calls as jobs and build their results.
 
-A plain job goes straight to `lifecycle.enqueue` or `lifecycle.enqueue_many`, which run the INSERT. A unique or limited
-job goes to `lifecycle.enter`, which may also park or reject it. A job in an `async with Batch()` block is buffered.
+A plain job goes straight to `lifecycle.enqueue` or `lifecycle.enqueue_many`, which run the INSERT. A job with a
+uniqueness key or a concurrency limit goes to `lifecycle.enter`, which may reject it or make it wait for a slot. A job in
+an `async with Batch()` block is buffered.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from django_pgbus.tasks.payload import Payload
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 
-# Timestamps outside this range overflow when a reader converts them to its time zone.
+# The range to which `run_after` is clamped. Timestamps outside it overflow when converted to another time zone.
 EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
 LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
 
@@ -48,9 +49,11 @@ def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Paylo
 def store_many(backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload]) -> list[ResultOrError]:
     """Store one job per payload, in the open batch if there is one. A rejected job is returned as its error."""
     block = joined()
-    if block is not None and block.refused is not None:  # The batch was dropped, so its jobs are dropped too.
+    # The batch was dropped as a duplicate (its uniqueness key is held), so its jobs are dropped too.
+    if block is not None and block.refused is not None:
         return [results.dropped(task, payload, backend.alias, block.refused) for payload in payloads]
-    if block is not None and block.in_hook:  # The batch's transaction has already committed.
+    # Called from an on_commit hook, so the batch's transaction has already committed.
+    if block is not None and block.in_hook:
         with block.reopened():
             return insert(backend, task, path, payloads, block)
     return insert(backend, task, path, payloads, block)

@@ -1,4 +1,4 @@
-"""Await the coroutine of a job with a timeout, only while it has its lease, or despite cancellation."""
+"""Three ways to await a job's coroutine: with a timeout, until the job loses its lease, or ignoring cancellation."""
 
 from __future__ import annotations
 

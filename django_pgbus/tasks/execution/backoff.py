@@ -11,7 +11,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.policy import Backoff
 
-# About thirty years. A longer delay is a mistake, and could overflow a datetime.
+# The longest retry delay, about thirty years. A longer delay is a mistake, and could overflow a datetime.
 _MAX_DELAY_SECONDS: Final = 1e9
 
 
@@ -37,7 +37,7 @@ def delay(
     try:
         returned = backoff(exception, subject)
         return None if returned is None else _seconds(returned)
-    except BaseException as error:  # Includes SystemExit, from code that was written for a command line.
+    except BaseException as error:  # Includes SystemExit, in case the backoff function calls sys.exit().
         signals.backoff_broken.send_robust(sender=None, task=path, exception=describe(error, scrub=scrub).exc_info)
         return default_delay(failures)
 

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from django_pgbus.tasks.masking import Masked
 
-MAX_EXCEPTIONS: Final = 30  # per exception chain or group
-MAX_MEMBERS: Final = 15  # per exception group; Python prints no more than this
+MAX_EXCEPTIONS: Final = 30  # the most exceptions that are copied from one chain or group
+MAX_MEMBERS: Final = 15  # the most sub-exceptions copied per exception group; Python prints no more than this
 MAX_NOTES: Final = 20
 
 

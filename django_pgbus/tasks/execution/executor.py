@@ -4,7 +4,8 @@ Run one claimed job and return its outcome.
     check attempts -> import the function -> decode the arguments -> call -> outcome
 
 A failure in any step fails this attempt, with a readable reason, and does not affect other jobs. The outcome is a value
-such as `Success`, `PutOff` or `GaveUp`, which the worker's completer thread writes to the database.
+such as `Success`, `PutOff` (run again later) or `GaveUp` (dead letter), which another thread of the worker, the
+completer, writes to the database.
 """
 
 from __future__ import annotations
@@ -61,7 +62,8 @@ __all__ = ["NOT_NOW", "Done", "Executor", "HandBack", "Outcome", "Run", "Superse
 _OWN_MODULES: Final = (__name__, await_with_timeout.__module__, asend_safely.__module__)
 
 MAX_CONFLICT_TRIES: Final = 3
-NOT_NOW: Final = 5.0  # The delay for a job that could not start for a reason outside the job, such as a database error.
+# Seconds to delay a job that could not start for a reason outside the job, such as a database error.
+NOT_NOW: Final = 5.0
 
 
 class Executor:
@@ -94,7 +96,9 @@ class Executor:
                     return self.not_now(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
-            constraints.of(delivery.constraints)  # Unreadable constraints were not enforced, so fail the attempt.
+            # Raises if the stored uniqueness key or limit is unreadable. It was not enforced then, so the job must not
+            # run.
+            constraints.of(delivery.constraints)
         except BaseException as error:
             return self._failed_before_call(run, error, limit)
         delivery.started_at = call.began
@@ -147,7 +151,8 @@ class Executor:
             value = await self._acall(run)
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
-            # A cancelled job may raise any exception: its cleanup can fail, or a library can wrap the error.
+            # Check for cancellation whatever the exception is: a cancelled job's cleanup can fail, or a library can wrap
+            # the error.
             if (outcome := outcome_if_cancelled(run.call)) is not None:
                 return outcome
             return await await_uncancelled(sync_to_async(self._outcome_of_exception)(run, error))
@@ -170,8 +175,9 @@ class Executor:
         finally:
             try:
                 self._watch.disarm()
-            except (TaskTimeout, TaskSuperseded):  # Raised just now, possibly before disarm() took effect.
-                self._watch.disarm()  # The watch raises at most once per run, so this call completes.
+            except (TaskTimeout, TaskSuperseded):
+                # The interrupt arrived as the function ended, and may have cut disarm() short.
+                self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
                 raise
 
     async def _acall(self, run: Run) -> Any:
@@ -202,7 +208,7 @@ class Executor:
 
     def _run_transactional(self, run: Run) -> Outcome:
         """
-        Call the function and settle its job in one transaction, so that its writes happen at most once.
+        Call the function and archive its job in one transaction, so that its writes happen at most once.
 
         After a deadlock or serialization failure, the function runs again without using an attempt. After a lost
         connection, the database is asked whether the commit happened. An error after the commit does not fail the job.
@@ -239,12 +245,12 @@ class Executor:
         return Done(delivery=run.delivery, ran_for=time.monotonic() - run.began)
 
     def _on_commit(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
-        """Record the commit. This first on_commit hook also restarts the timeout for the function's own hooks."""
+        """Record the commit, and restart the timeout for the task's on_commit hooks, which run after this one."""
         committed.set()
         hooks.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._on_armed))
 
     def _reload_arguments(self, run: Run) -> None:
-        """Decode the arguments again. The function may have changed them, and a rollback does not undo that."""
+        """Decode the arguments again for a rerun after a rollback, because the function may have mutated them."""
         run.delivery.ended = False
         run.call.subject = None
         run.runnable.open(run.call, self._worker)
@@ -300,7 +306,8 @@ class Executor:
             failure = describe(error, *_OWN_MODULES, scrub=scrub)
             # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
             return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure, limit))
-        except BaseException as second_error:  # Formatting an exception or an argument runs the project's code.
+        except BaseException as second_error:
+            # Formatting an exception or an argument runs the project's code, which may raise.
             announce("handling of a failed attempt", second_error)
             return self._failed_with_defaults(run, error)
 
@@ -335,7 +342,7 @@ class Executor:
         return outcome_of_failure(run.call, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
 
     def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
-        """Log that `part` could not start the job, and snooze it. A requeued job would be claimed again at once."""
+        """Log that the worker step `part` could not start the job. Snooze the job so that it is not reclaimed at once."""
         announce(part, error)
         return self._outcome_of_exception(run, Snooze(NOT_NOW))
 
@@ -354,7 +361,7 @@ class Executor:
         try:
             subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
             return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=_scrub_of(run))
-        except BaseException as receiver_error:  # A receiver of `backoff_broken` exited.
+        except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
             announce(signals.RECEIVER, receiver_error)
             return backoff.default_delay(failures)
 
@@ -394,7 +401,9 @@ class Run:
     executor: Executor
     delivery: Delivery
     call: Call
-    returned: bool = False  # The function returned, but its result cannot be stored: a retry would repeat its effects.
+    # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
+    # repeat its effects.
+    returned: bool = False
 
     @property
     def runnable(self) -> Runnable:
@@ -419,7 +428,8 @@ def _encoded(run: Run, value: Any) -> str:
     """Return the return value as JSON. If it cannot be stored, raise InvalidPayload and prevent a retry."""
     try:
         return run.runnable.encoded(value)
-    except BaseException as error:  # A lazy value or a custom mapping runs the project's code here.
+    except BaseException as error:
+        # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
         problem = unstorable.bad_result(error)
     run.returned = True
     raise problem

@@ -16,7 +16,7 @@ Scrub = Callable[[str], str]
 
 TRACEBACK_BYTES: Final = 16 * 1024
 MAX_PATH_BYTES: Final = 500
-# Bytes kept of each message. The first limit with which the whole traceback fits is used.
+# Size limits for each exception message in a traceback. They are tried in order until the traceback is small enough.
 MESSAGE_BYTES: Final = (8000, 2000, 300)
 
 
@@ -48,7 +48,8 @@ def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) ->
     mask: Scrub = str if scrub is None else cache(scrub)
     for limit in MESSAGE_BYTES:
         copy = stand_in(error, partial(_message, mask, limit), skipped)
-        text = storable(mask(_formatted(copy, ())))  # Source lines may hold a secret too.
+        # Mask the whole traceback too, because its source lines may contain a secret.
+        text = storable(mask(_formatted(copy, ())))
         if len(text.encode()) <= TRACEBACK_BYTES:
             break
     # Keep more of the end, which has the innermost frames and the last message.
@@ -78,7 +79,8 @@ def while_handling(error: BaseException, call: Callable[[], T]) -> T:
 def _formatted(error: BaseException, skipped: tuple[str, ...]) -> str:
     try:
         return "".join(traceback.format_exception(type(error), error, own_frames(error, skipped)))
-    except BaseException as second_error:  # Formatting runs the exception's own code.
+    except BaseException as second_error:
+        # Formatting calls the exception's own methods, such as __str__(), which may raise.
         return f"{type(error).__name__} (its description failed with {type(second_error).__name__})"
 
 

@@ -13,10 +13,11 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-# An environment variable that descendants inherit. It identifies descendants whose parent has already exited.
+# The environment variable that tags a job's subprocesses. Their descendants inherit it, so they can be found even after
+# their parent has exited.
 MARK: Final = "PGBUS_RUN"
-GRACE_SECONDS: Final = 2.0  # between SIGTERM and SIGKILL
-KILL_WAIT_SECONDS: Final = 3.0  # after SIGKILL; a process in uninterruptible I/O can take longer
+GRACE_SECONDS: Final = 2.0  # how long to wait after SIGTERM before sending SIGKILL
+KILL_WAIT_SECONDS: Final = 3.0  # how long to wait for the exit after SIGKILL; uninterruptible I/O can take longer
 POLL_SECONDS: Final = 0.02
 # A process that started this much later than recorded is a different one with a reused pid.
 START_TOLERANCE_SECONDS: Final = 1.0
@@ -27,7 +28,7 @@ class ProcessInfo(NamedTuple):
     """A running process."""
 
     parent: int
-    started: float | None  # on the monotonic clock, rounded down to a clock tick; None without /proc
+    started: float | None  # monotonic start time, rounded down to a clock tick; None without /proc
 
 
 def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any, Any] | None:
@@ -81,7 +82,7 @@ def end(known: Mapping[int, float], marks: Iterable[str]) -> None:
         if not targets or now > kill_at + KILL_WAIT_SECONDS:
             return
         for pid in sorted(targets if now >= kill_at else targets - terminated):
-            with contextlib.suppress(OSError):  # It has exited, or runs as another user.
+            with contextlib.suppress(OSError):  # The process has exited, or runs as another user.
                 os.kill(pid, signal.SIGKILL if now >= kill_at else signal.SIGTERM)
         terminated |= targets
         time.sleep(POLL_SECONDS)
@@ -93,7 +94,7 @@ def _is_same(process: ProcessInfo, at: float) -> bool:
 
 
 def _shared_servers() -> set[int | None]:
-    """Return the servers that multiprocessing starts on first use and that all jobs share."""
+    """Return the helper processes that multiprocessing starts on first use and that all jobs share."""
     server = getattr(sys.modules.get("multiprocessing.forkserver"), "_forkserver", None)
     tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
     return {getattr(server, "_forkserver_pid", None), getattr(tracker, "_pid", None)}

@@ -16,13 +16,13 @@ from django_pgbus.tasks.execution.runnable import Call
 
 
 def announce(part: str, error: BaseException) -> None:
-    """Send `loop_failed` for an unexpected error in `part`. Anything that its receivers raise is ignored."""
+    """Send `loop_failed` for an unexpected error in the worker step named `part`. Ignore errors from its receivers."""
     with contextlib.suppress(BaseException):
         signals.loop_failed.send_robust(sender=None, part=part, exception=error)
 
 
 def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-    """Call a function that sends a signal. If a receiver exits, report that and return None instead of raising."""
+    """Call a function that sends a signal. If a receiver raises SystemExit, report that and return None."""
     try:
         return send(*args, **kwargs)
     except BaseException as error:  # send_robust() catches only Exception, not SystemExit.
@@ -37,7 +37,8 @@ async def asend_safely(sending: Awaitable[None]) -> None:
     except asyncio.CancelledError:
         raise
     except BaseException as error:
-        await sync_to_async(announce)(signals.RECEIVER, error)  # Receivers may use the database.
+        # Use a thread, because receivers may query the database.
+        await sync_to_async(announce)(signals.RECEIVER, error)
 
 
 def report_failed_attempt(

@@ -15,7 +15,7 @@ from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Done:
-    """A transactional job succeeded. Its own transaction settled it, so there is nothing left to write."""
+    """A transactional job succeeded. Its own transaction archived it, so there is nothing left to write."""
 
     delivery: Delivery
     ran_for: float
@@ -42,9 +42,10 @@ Outcome = HandBack | Success | PutOff | GaveUp | Done | Superseded
 
 def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
     """Return an outcome if the job lost its lease or was discarded while it waited to start, otherwise None."""
-    if delivery.may_be_taken_over(time.monotonic()):  # This process may have been suspended for longer than a lease.
+    # The lease may have expired unnoticed, for example while this process was suspended.
+    if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
-    if delivery.discard:  # Requeuing a job with a discard request settles it as discarded.
+    if delivery.discard:  # An operator asked to discard the job. Handing it back archives it as discarded.
         return HandBack(delivery=delivery, ran_for=0.0)
     return None
 

@@ -93,7 +93,7 @@ class Runnable:
         """Send the signals for the start of the call, from the event loop."""
 
     def encoded(self, value: Any) -> str:
-        """Return the JSON to store as the result: by default null. Raises InvalidPayloadType for unfinished work."""
+        """Return the JSON to store as the result: by default null. Reject a returned awaitable or generator."""
         _require_finished(value)
         return "null"
 
@@ -104,7 +104,7 @@ class Runnable:
         """Send the signals for a successful call, from the event loop."""
 
     def remember(self, call: Call, exception: str, text: str) -> None:
-        """Record a failure on the call's subject. `exception` is the class path and `text` the traceback."""
+        """Record a failure on the call's TaskResult, if any. `exception` is the class path and `text` the traceback."""
 
     def gives_up(self, call: Call) -> bool:
         """Send the signals for the final failure, which is in sys.exc_info(). Return whether Django logs it."""
@@ -210,7 +210,7 @@ class RunnableTask(Runnable):
         return scrubbed(text, self.task, call.args, call.kwargs)
 
     def _finished(self, call: Call, value: Any) -> Any:
-        """Mark the TaskResult as successful and return it. It is updated in place, as the task may hold it."""
+        """Mark the TaskResult as successful and return it. Update it in place: the task may have a reference to it."""
         result = self.subject_of(call)
         _set_finished(result, TaskResultStatus.SUCCESSFUL, value)
         return result
@@ -275,7 +275,8 @@ def kind_of(topic: str | None) -> str:
     """Return the kind of job that has this topic: "task", "handler" (an event) or "entry" (a stream entry)."""
     if topic is None:
         return "task"
-    return "entry" if "/" in topic else "handler"  # Entries use STREAM/GROUP; event topics have no slash.
+    # The topic of a stream entry's job is "STREAM/GROUP". Event topics have no slash.
+    return "entry" if "/" in topic else "handler"
 
 
 def known(delivery: Delivery) -> Runnable | None:

@@ -24,7 +24,8 @@ from django_pgbus.tasks.execution import programs
 T = TypeVar("T")
 
 POLL_SECONDS: Final = 0.01
-MAX_PROGRAMS: Final = 10_000  # remembered per job and per process; beyond that the oldest are forgotten
+# The most subprocesses that are tracked, per job and per worker process. Beyond that the oldest are forgotten.
+MAX_PROGRAMS: Final = 10_000
 
 # Maps the pid of each recent subprocess to the `programs` dict of the scope that started it.
 _owners: Final[dict[int, object]] = {}
@@ -37,10 +38,13 @@ class Scope:
         """`thread` is the thread that runs a sync job."""
         self.threads = {thread: time.monotonic()} if thread else {}  # the job's threads, and when each joined it
         self.programs: dict[int, float] = {}
-        self.statements: dict[Any, object] = {}  # a token for the running statement of each database session
-        self.cancelling = threading.Lock()  # held during a cancel request, which must not hit a later statement
-        self.set_aside: dict[threading.Thread, dict[str, Any]] = {}  # see worker/isolation/helper_threads.py
-        self.connections: list[Any] = []  # opened in an event loop
+        # Maps each database session to a unique object that identifies the statement it is running.
+        self.statements: dict[Any, object] = {}
+        # Held while a statement is being cancelled, so that the cancel request cannot hit the session's next statement.
+        self.cancelling = threading.Lock()
+        # The connections that shared executor threads have reserved for this job; see worker/isolation/helper_threads.py.
+        self.set_aside: dict[threading.Thread, dict[str, Any]] = {}
+        self.connections: list[Any] = []  # database connections that the job opened in an event loop
         self.tenants: dict[str, Any] = {}
         self.stoppable = False
         self.stopped = False
@@ -88,7 +92,8 @@ class Scope:
                     await asyncio.sleep(POLL_SECONDS)
 
     def _terminate_running(self) -> None:
-        # Copy these first: a system call releases the GIL, and the job's thread could then start its cleanup code.
+        # List what to terminate before making any system call. Such a call releases the GIL, and the job's thread could
+        # then start cleanup statements or subprocesses, which must be left running.
         statements, known, now = self.statements.copy(), self.programs.copy(), time.monotonic()
         self.stopped = True
         if self._mark is not None:
@@ -113,7 +118,7 @@ class Scope:
         stopper = threading.Thread(target=run, name="pgbus-stop-job", daemon=True)
         try:
             outside_job(stopper.start)
-        except RuntimeError:  # The system has no thread left.
+        except RuntimeError:  # No thread could be started, so do the work in this one.
             run()
         else:
             self._stoppers.append(stopper)
@@ -137,7 +142,8 @@ class _ThreadState(threading.local):
 
     runs_jobs = False
     scope: Scope | None = None
-    before_stop = False  # This thread runs a call that was submitted to an executor before its job was stopped.
+    # True while this executor thread runs a call that its job submitted before the job was stopped.
+    before_stop = False
     context = Context()  # Each job of this thread runs in a copy of this context.
 
 
@@ -146,7 +152,7 @@ of_async_job: Final[ContextVar[Scope | None]] = ContextVar("pgbus_scope", defaul
 
 
 def current() -> Scope | None:
-    """Return the scope of the job that the calling code works for, or None."""
+    """Return the `Scope` (subprocesses, statements and threads) of the job that is calling, or None outside a job."""
     scope = of_async_job.get() or here.scope
     if scope is None and here.runs_jobs:
         scope = here.scope = Scope(threading.current_thread())
@@ -203,7 +209,7 @@ def outside_job(call: Callable[[], T]) -> T:
 
 
 def of_process() -> Scope:
-    """Return a scope for resources that all jobs share. It is already closed and is never stopped."""
+    """Return a `Scope` that belongs to no job, for subprocesses and threads that all jobs share. It is never stopped."""
     scope = Scope()
     scope.closed = True
     return scope

@@ -32,7 +32,7 @@ def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iter
             is_first, reported = not reported, True
             return event if is_first else None
         record = hint.get("log_record")
-        # Drop our own log lines without an exception: they repeat this failure. Keep those about another exception.
+        # Drop Sentry events made from pgbus log records that carry no exception, because they repeat this failure.
         return None if record is not None and record.name in LOGGERS and not record.exc_info else event
 
     with sdk.new_scope() as scope:

@@ -17,11 +17,12 @@ _calls: Final[ContextVar[set[Future[Any]] | None]] = ContextVar("pgbus_sync_call
 
 
 def track(loop: asyncio.AbstractEventLoop) -> None:
-    """Patch `loop` to record each call under the job that made it. Neither asyncio nor asgiref keeps that link."""
+    """Patch `loop` to record which job made each sync_to_async() call, which neither asyncio nor asgiref does."""
     untracked = loop.run_in_executor
 
     def run_in_executor(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        # Skip the loop's default executor. It also does DNS lookups, and a hanging lookup must not end the process.
+        # Do not track calls to the loop's default executor, which also does DNS lookups. Waiting for a hanging lookup
+        # could push the job past its hard time limit, which ends the process.
         if executor is None or (calls := _calls.get()) is None:
             return untracked(executor, func, *args)
         call = executor.submit(func, *args)
@@ -33,13 +34,17 @@ def track(loop: asyncio.AbstractEventLoop) -> None:
 
 
 def noted() -> set[Future[Any]]:
-    """Start recording the calls made in this context, and return the live set of unfinished calls."""
+    """Start recording the sync_to_async() calls made in this context, and return the live set of unfinished calls."""
     calls: set[Future[Any]] = set()
     _calls.set(calls)
     return calls
 
 
 async def ended(calls: Iterable[Future[Any]]) -> None:
-    """Wait for the calls that are running, ignoring their errors. Unstarted calls may be queued behind another job's."""
+    """
+    Wait for this job's sync_to_async() calls that have started, ignoring their errors.
+
+    Calls that have not started are not awaited, because they may be queued behind a long call of another job.
+    """
     running = [asyncio.wrap_future(call) for call in list(calls) if call.running()]
     await asyncio.gather(*running, return_exceptions=True)

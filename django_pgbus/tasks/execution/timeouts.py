@@ -4,6 +4,10 @@ Stop a sync job that exceeds its timeout or loses its lease, by raising an excep
 Python raises the exception at the thread's next bytecode, so a long C call is not interrupted. A job that is still running
 at its hard limit (the timeout plus `HARD_MARGIN`) can only be stopped by ending the process. The hard limits are also
 published to the supervisor, because a C call that holds the GIL blocks the thread that enforces them.
+
+A timeout is a failed attempt, recorded as `TaskTimeout`. As after any other failure, the job is retried after its
+backoff, or becomes a dead letter if it has no attempts left. If the process had to be ended, the supervisor records the
+failure, and uses the default backoff instead of the task's own.
 """
 
 from __future__ import annotations
@@ -24,7 +28,7 @@ EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it
 
 
 class Held(Protocol):
-    """Work that is protected by a lease: a job, or a range of stream entries."""
+    """Work that a worker holds under a lease: a job, or consecutive stream entries that were claimed together."""
 
     superseded: bool
 
@@ -99,7 +103,11 @@ class Watch:
 
     @contextlib.contextmanager
     def awaiting(self, held: Held, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:
-        """Enforce the hard limit on a block without interrupting it. `armed` is called once the limit is set."""
+        """
+        Set a hard limit for a `with` block, without raising in its thread at the timeout.
+
+        The process is ended if the block runs `HARD_MARGIN` seconds past `timeout`. `armed` is called once the limit is set.
+        """
         if timeout is None:
             yield
             return
@@ -118,7 +126,11 @@ class Watch:
                 self._awaited.pop(held, None)
 
     def reprieve(self, now: float) -> None:
-        """Restart the margin of each overdue job, once. Call this after the process was suspended and no job could react."""
+        """
+        Give each job that is past its timeout another `HARD_MARGIN` seconds to stop, at most once per run.
+
+        Call this after the process was suspended, because its jobs could not react to their timeouts meanwhile.
+        """
         with self._lock:
             for key, run in self._timed():
                 if run.deadline <= now and not (run.reprieved or run.stuck):
@@ -145,7 +157,8 @@ class Watch:
                     armed.raised = True
                     _raise_in(thread, TaskSuperseded)
                 if armed.raised and armed.started is not None:
-                    # Stop subprocesses after raising, or the job could take a killed subprocess for a finished one.
+                    # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry
+                    # on as if it had finished normally.
                     armed.started.stop()
         return stuck
 

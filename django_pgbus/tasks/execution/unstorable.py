@@ -1,4 +1,4 @@
-"""Settle a finished run whose outcome cannot be stored, so that its work is not repeated."""
+"""Replace the outcome of a finished run when it cannot be stored, so that the job's work is not repeated."""
 
 from __future__ import annotations
 

@@ -18,10 +18,10 @@ from urllib.parse import quote, unquote, unquote_plus
 
 MASK: Final = "********"
 
-MIN_SECRET_LENGTH: Final = 4  # Shorter strings would be replaced inside unrelated words.
+MIN_SECRET_LENGTH: Final = 4  # Shorter secrets are not searched for, because they would match inside unrelated words.
 _MIN_LINE_LENGTH: Final = 12  # Lines of a multi-line secret that are this long are also masked separately.
 _PIECE_LENGTH: Final = 32  # Longer secrets are indexed in pieces of this length, which bounds the work per character.
-_URL_LAYERS: Final = 2  # a URL inside a query string is encoded twice
+_URL_LAYERS: Final = 2  # how many layers of URL encoding to undo; a URL inside a query string has two
 
 _NEEDS_ESCAPING: Final = re.compile(r"""[^ -~]|["&'<>\\]""")
 _URL_ENCODED: Final = re.compile(r"(?<!\S)[^\s%+]*+[%+]\S*")
@@ -67,7 +67,8 @@ class Scrubber:
                 continue
             form, offset = pieces[piece]
             start, end = at, at + len(piece)
-            if len(form) > _PIECE_LENGTH:  # A fragment may begin and end in the middle of the neighbouring pieces.
+            # A long secret is matched piece by piece. Extend the match into the neighbouring pieces while the text agrees.
+            if len(form) > _PIECE_LENGTH:
                 before = (
                     text[max(0, at - _PIECE_LENGTH) : at][::-1],
                     form[max(0, offset - _PIECE_LENGTH) : offset][::-1],
@@ -141,7 +142,7 @@ def _forms(secret: str) -> set[str]:
     forms = {secret, secret.strip()}
     if _NEEDS_ESCAPING.search(repr(secret)[1:-1]):
         forms = {form for text in forms for form in _escaped(text)}
-        # Tracebacks of exception groups indent each line of a message.
+        # Also mask each line separately, because tracebacks of exception groups indent the lines of a message.
         forms.update(line for line in map(str.strip, secret.splitlines()) if len(line) >= _MIN_LINE_LENGTH)
     return forms
 
@@ -151,7 +152,7 @@ def _escaped(text: str) -> tuple[str, ...]:
     return (
         text,
         repr(text)[1:-1],
-        repr(text + '"')[1:-2],  # inside a longer string that contains both kinds of quotes
+        repr(text + '"')[1:-2],  # as repr() escapes it inside a string that has both kinds of quotes
         ascii(text)[1:-1],
         repr(text.encode("utf-8", "backslashreplace"))[2:-1],
         json.dumps(text)[1:-1],
@@ -167,7 +168,7 @@ def _decodings(word: str) -> Iterator[bytes]:
     digits = word.rstrip("=")
     for skipped in range(4):
         rest = digits[skipped:]
-        yield base64.urlsafe_b64decode(rest + "A" * (-len(rest) % 4))  # accepts the standard alphabet too
+        yield base64.urlsafe_b64decode(rest + "A" * (-len(rest) % 4))  # This decodes standard Base64 too.
     for run in _HEX.findall(digits):
         for rest in (run, run[1:]):
             yield bytes.fromhex(rest[: len(rest) // 2 * 2])

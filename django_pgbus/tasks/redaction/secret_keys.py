@@ -82,7 +82,7 @@ def resolve(text: str) -> str:
 def _encrypt(key: str) -> str:
     """Encrypt deterministically (SIV): the HMAC of the key authenticates it and selects the key stream."""
     plain = key.encode()
-    plain += b"\x00" * (-len(plain) % 32)  # hides the exact length; keys contain no NUL
+    plain += b"\x00" * (-len(plain) % 32)  # Pad to hide the key's length. Keys contain no NUL, so this is reversible.
     tag = _tag(plain)
     return PREFIX + base64.urlsafe_b64encode(tag + _xor(plain, tag)).decode().rstrip("=")
 
