@@ -18,7 +18,8 @@ from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import checked_path, find_task
 
-# Settings for tests and development use these on purpose. By name, because Django and its backport each have their own.
+# Task backends that test and development settings use on purpose. They are matched by class name, because Django and its
+# django-tasks backport each define these classes.
 DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
 
 
@@ -46,7 +47,7 @@ def check_schedulable_tasks() -> Iterator[CheckMessage]:
     for path in get_settings().SCHEDULABLE_TASKS:
         try:
             find_task(path)
-        except (Exception, SystemExit) as error:  # Importing runs the project's code.
+        except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
             yield Warning(
                 f"PGBUS['SCHEDULABLE_TASKS'] lists {path!r}, which cannot be imported as a task: {error}",
                 hint="Use the dotted path of a function that is decorated with @task, or remove the entry.",

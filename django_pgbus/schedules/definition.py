@@ -56,7 +56,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Definition:
-    """Everything about a schedule that its author decides."""
+    """A schedule's name, task, arguments, timing and policies, without run-time state such as a pause or the next run."""
 
     name: str
     target: Target
@@ -78,7 +78,7 @@ def check_name(name: object) -> str:
 
 
 def check_actor(by: object) -> None:
-    """Raise InvalidSchedule unless this text can be stored as the one who paused a schedule."""
+    """Raise InvalidSchedule unless this text can be stored as the name of the person who paused a schedule."""
     if not isinstance(by, str) or len(by) > MAX_ACTOR_CHARS or "\x00" in by:
         raise InvalidSchedule(
             f"by must be a string of at most {MAX_ACTOR_CHARS} characters without NUL, got {short_repr(by)}.",
@@ -102,7 +102,7 @@ def check_task(task: object) -> None:
 
 
 def check_policies(missed: object, max_missed: object, overlap: object) -> None:
-    """Raise InvalidSchedule if one of the policies has an unknown value."""
+    """Raise InvalidSchedule if `missed`, `max_missed` or `overlap` has an invalid value."""
     for name, value, choices in (("missed", missed, get_args(Missed)), ("overlap", overlap, get_args(Overlap))):
         if value not in choices:
             expected = ", ".join(map(repr, choices))

@@ -30,13 +30,13 @@ from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks.execution.failures import describe
 
 LOCK_TIMEOUT: Final = "250ms"
-# New code that declares a removed schedule within this time continues it, as after a deploy with downtime. Later, the
-# schedule starts afresh and runs no missed slots.
+# How long a schedule may be absent from the running code and still continue where it stopped, as after a deploy with
+# downtime. If new code declares it later than that, it starts afresh and does not make up for missed runs.
 MAX_DEPLOY_GAP: Final = timedelta(hours=1)
 
 
 class CodeVersion:
-    """The schedules in the code of one process."""
+    """The @recurring schedules in the code of one process. A hash of their definitions identifies this code version."""
 
     def __init__(self, definitions: Sequence[Definition], *, lease_seconds: float) -> None:
         self.definitions = sorted(definitions, key=lambda definition: definition.name)
@@ -45,9 +45,11 @@ class CodeVersion:
 
     def sync(self, *, may_roll_back: bool = True, lock_timeout: str | None = LOCK_TIMEOUT) -> bool:
         """
-        Renew this version and write the rows that are missing or outdated. Return False if a locked row was left out.
+        Mark this code version as still running, and write its schedules to the table where they are missing or outdated.
 
-        Pass may_roll_back=False after a lost connection: a newer version may have expired only because of the outage.
+        Return False if a schedule was left out because its row was locked. Pass may_roll_back=False after a lost
+        connection, so that the definitions of newer code are kept: its workers may look stopped only because of the outage.
+
         Locks: schedule_versions, then schedules, one row per transaction.
         """
         if not self.definitions:
@@ -91,7 +93,12 @@ class CodeVersion:
             signals.schedule_replaced.send_robust(sender=None, name=row.name, task=row.definition.target.path)
 
     def _was_removed_on_purpose(self, row: StoredSchedule) -> bool:
-        """Return False if only its workers were down, as between two runs of `runworker --burst`."""
+        """
+        Return whether the schedule was taken out of the code, and more than MAX_DEPLOY_GAP ago.
+
+        A schedule is also marked as removed when its workers are merely down, as between two runs of `runworker --burst`.
+        That does not count.
+        """
         if row.removed_at is None or self.fingerprint in (row.declared_by or ()):
             return False
         return store.database_now() - row.removed_at > MAX_DEPLOY_GAP

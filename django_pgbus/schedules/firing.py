@@ -1,5 +1,5 @@
 """
-Enqueue the slots that are due.
+Enqueue a job for each slot (scheduled run time) that is due.
 
 One transaction locks a batch of due schedules, enqueues their jobs and stores their next slots. Other workers skip the
 locked rows, and a crash rolls everything back, so each slot is enqueued exactly once.
@@ -40,8 +40,9 @@ from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction
-MAX_JOBS: Final = 2000  # per transaction; the schedule that exceeds it is the last one
-# Counting the missed slots of many cron expressions is slow. Stop well before IDLE_TIMEOUT would end the transaction.
+MAX_JOBS: Final = 2000  # Jobs per transaction. The schedule that reaches this limit is still enqueued in full.
+# Time limit for working out the due run times of one batch, which is slow if many cron schedules are overdue. It is well
+# below IDLE_TIMEOUT, after which PostgreSQL would end the transaction.
 MAX_PLANNING_SECONDS: Final = 0.5
 RETRY_AFTER_LOCK: Final = timedelta(seconds=0.5)
 RETRY_AFTER_ERROR: Final = timedelta(seconds=10)
@@ -51,7 +52,7 @@ IDLE_TIMEOUT: Final = "10s"
 
 @dataclass(slots=True, kw_only=True)
 class Fired:
-    """What one transaction did. `schedules` counts those that it advanced or postponed."""
+    """The jobs and errors of one `Firer.fire()` call. `schedules` counts those moved to their next run time or postponed."""
 
     schedules: int = 0
     results: list[AnyTaskResult] = field(default_factory=list)
@@ -60,26 +61,28 @@ class Fired:
 
 @dataclass(slots=True)
 class _Due:
-    """A locked schedule, and what became of its due slots."""
+    """A locked schedule, its run times that are due, and the results of enqueuing their jobs."""
 
     stored: StoredSchedule
     slots: DueSlots
-    overlaps: bool  # Its previous job is unfinished, and its policy is to skip then.
+    overlaps: bool  # True if the schedule has overlap="skip" and its previous job is unfinished.
     outcomes: list[Outcome] = field(default_factory=list)  # one per slot in `to_enqueue`
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:
         if self.stored.definition.overlap != "skip":
             return self.slots.to_enqueue
-        return () if self.overlaps else self.slots.to_enqueue[:1]  # Later slots would overlap with the first.
+        # Only the first run time gets a job, because the jobs of later ones would overlap with it.
+        return () if self.overlaps else self.slots.to_enqueue[:1]
 
 
 class Firer:
-    """Fires the schedules that one code version may fire: its own, and all that were created at run time."""
+    """Enqueues the jobs of due schedules: those that this process's code declares, and all that were created at run time."""
 
     def __init__(self, version: str) -> None:
         self._version = version
-        self._excluded_until: dict[str, float] = {}  # tasks that this process cannot import, by the monotonic clock
+        # Tasks that this process failed to import, each with the monotonic time until which its schedules are ignored.
+        self._excluded_until: dict[str, float] = {}
 
     def next_due(self, after: datetime | None = None) -> tuple[datetime, datetime | None]:
         """Return the database's time, and when the next schedule is due. Locks: none."""
@@ -93,7 +96,8 @@ class Firer:
         Locks: schedules (skipping), then those of an enqueue, for which it waits only briefly.
         """
         connection = connections[database()]
-        is_nested = connection.in_atomic_block  # The transaction of a test keeps its own timeouts.
+        # Test helpers call this inside the test's transaction, whose timeouts must not be changed.
+        is_nested = connection.in_atomic_block
         with transaction.atomic(using=database()):
             rows = sql.LOCK_DUE.rows(
                 now=now, version=self._version, excluded_tasks=self._excluded_tasks(), limit=MAX_SCHEDULES
@@ -117,7 +121,7 @@ class Firer:
 
 
 class _Batch:
-    """The work inside one firing transaction."""
+    """The work of one transaction: enqueue the jobs of the locked schedules and store their next run times."""
 
     def __init__(self, now: datetime, *, limits_waits: bool) -> None:
         self.fired = Fired()
@@ -139,7 +143,7 @@ class _Batch:
             signal.send_robust(sender=None, **named)
 
     def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
-        """Work out the due slots, and group the schedules by task. Those beyond a limit are left for the next batch."""
+        """Work out the due run times and group the schedules by task. Stop at MAX_JOBS or MAX_PLANNING_SECONDS."""
         previous = [one.last_job_id for one in schedules if one.definition.overlap == "skip" and one.last_job_id]
         unfinished = {id for (id,) in sql.UNFINISHED_JOBS.tuples(ids=previous)} if previous else set()
         groups: dict[Target, list[_Due]] = defaultdict(list)
@@ -186,14 +190,17 @@ class _Batch:
                     # If a receiver violated a deferred constraint, the commit of the whole batch would fail.
                     connections[database()].check_constraints()
         except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
-            if is_connection_loss(error) and not connections[database()].is_usable():  # It may be another database.
+            # The lost connection may be one that the project's code opened to another database, so check ours.
+            if is_connection_loss(error) and not connections[database()].is_usable():
                 raise
             if is_conflict(error) and self._limits_waits:
-                wait_at_most(NO_PATIENCE)  # Many schedules may wait for the same transaction.
+                # Shorten the lock timeout for the rest of the batch: many schedules may be blocked by the same transaction.
+                wait_at_most(NO_PATIENCE)
             if len(group) > 1:
                 return [done for due in group for done in self._enqueue(task, [due])]
             stored = group[0].stored
-            if is_conflict(error):  # An open transaction holds the job's key or semaphore.
+            # Another open transaction has locked the job's uniqueness key or concurrency limit. Try again shortly.
+            if is_conflict(error):
                 self.fired.schedules += sql.POSTPONE.count(
                     ids=[stored.id], error=None, retry_at=self._now + RETRY_AFTER_LOCK
                 )
@@ -205,6 +212,7 @@ class _Batch:
         return group
 
     def _advance(self, done: Sequence[_Due]) -> None:
+        """Store each schedule's next run time, last job and skipped runs in one statement, and queue the skip signals."""
         slots: list[str | None] = []
         job_ids: list[str | None] = []
         records: list[str | None] = []
@@ -249,7 +257,7 @@ class _Batch:
 
 
 def _skips_of(due: _Due) -> list[Skip]:
-    """Return the skipped slots of a schedule in the order of their times."""
+    """Return the run times of a schedule that got no job, each with the reason, oldest first."""
     last_job_id, skips = due.stored.last_job_id, []
 
     def skip(slot: datetime, reason: Reason, job_id: int | None = None) -> None:

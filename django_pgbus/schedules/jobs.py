@@ -1,4 +1,4 @@
-"""Enqueue the job of a slot, and let that job read its slot."""
+"""Enqueue the job for a slot (a scheduled run time), and let that job read the time with `current_slot()`."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.enqueueing.bulk import Outcome
 from django_pgbus.tasks.execution.current import current_job
 
-# The slot is the first member of the job's payload, so other jobs need no column for it. Older workers ignore it.
+# How the JSON payload of a scheduled job begins. The run time is stored as the payload's first key, so the job tables need
+# no column for it. Workers of older releases ignore that key.
 SLOT_PREFIX: Final = '{"slot":"'
 
 
 def current_slot() -> datetime | None:
     """
-    Return the slot for which the running job was enqueued, or None if no schedule enqueued it.
+    Return the scheduled run time (slot) of the running job, or None if no schedule enqueued it.
 
     The time has the UTC offset of the schedule's time zone. It stays the same in retries.
     """
@@ -44,7 +45,11 @@ def backend_of(task: AnyTask) -> PgbusBackend:
 
 
 def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[Outcome]:
-    """Enqueue one job per slot in the caller's transaction. A refused job is returned as its error."""
+    """
+    Enqueue one job per scheduled run time, in the caller's transaction.
+
+    If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result.
+    """
     return backend_of(task).enqueue_payloads(task, [_payload(definition, slot) for definition, slot in slots])
 
 

@@ -1,4 +1,4 @@
-"""Decide which due slots of a schedule are enqueued and which are skipped as missed. No database access."""
+"""Decide which due slots (run times) of a schedule are enqueued and which are skipped as missed. No database access."""
 
 from __future__ import annotations
 
@@ -13,12 +13,13 @@ from django_pgbus.schedules.timing import Timing
 Missed = Literal["latest", "skip", "all"]
 
 ON_TIME: Final = timedelta(seconds=60)  # With missed="skip", a slot still runs if it is at most this late.
-MAX_COUNTED_SLOTS: Final = 2000  # Counting the slots of a cron expression means computing each of them.
+# Missed cron run times are counted only up to this number, because each one has to be computed.
+MAX_COUNTED_SLOTS: Final = 2000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SlotRange:
-    """Consecutive slots. `count` is None if there are too many to count."""
+    """Consecutive run times of a schedule. `count` is None if there are too many to count."""
 
     first: datetime
     last: datetime
@@ -27,18 +28,18 @@ class SlotRange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DueSlots:
-    """What to do with the slots of one schedule that are due."""
+    """The due run times of one schedule, split into those to enqueue and those missed, and the next run time."""
 
     to_enqueue: tuple[datetime, ...]
     missed: SlotRange | None
     next_slot: datetime
 
 
-@lru_cache(maxsize=256)  # Schedules that fire together often have the same timing.
+@lru_cache(maxsize=256)  # Cached, because schedules that are due together often have the same timing.
 def due_slots(timing: Timing, first: datetime, now: datetime, missed: Missed, max_missed: int) -> DueSlots:
-    """Apply the `missed` policy to the slots from `first` to `now`, both included."""
+    """Apply the `missed` policy to the run times from `first` to `now`, both included."""
     keep = max_missed if missed == "all" else 1
-    # One more than is kept, to learn the last slot that is skipped.
+    # Fetch one more run time than will be enqueued. The extra one is the last that is skipped.
     recent, total = _most_recent(timing, first, now, keep + 1)
     if missed == "skip" and now - recent[-1] > ON_TIME:
         keep = 0
@@ -53,7 +54,7 @@ def due_slots(timing: Timing, first: datetime, now: datetime, missed: Missed, ma
 
 
 def _most_recent(timing: Timing, first: datetime, now: datetime, limit: int) -> tuple[list[datetime], int | None]:
-    """Return the last `limit` slots from `first` to `now`, and how many there are in all, if that is cheap to know."""
+    """Return the last `limit` run times from `first` to `now`, and their total number if that is cheap to compute."""
     if timing.every is not None:
         total = (now - first) // timing.every + 1
         return [first + number * timing.every for number in range(max(0, total - limit), total)], total

@@ -29,19 +29,20 @@ class Schedule(models.Model):
     max_missed = models.IntegerField(_("maximum number of missed slots"), db_default=100)
     overlap = models.TextField(_("overlap"), db_default="allow")
 
-    # For a schedule in code, the fingerprints of the code versions that declare it as it is stored. Otherwise NULL.
+    # For a @recurring schedule, the hashes of the code versions (see deploys.py) that declare exactly this definition. NULL
+    # for a schedule created at run time.
     declared_by = models.JSONField(null=True)
     removed_at = models.DateTimeField(_("removed from the code at"), null=True)
     paused_at = models.DateTimeField(_("paused at"), null=True)
     paused_by = models.TextField(_("paused by"), db_default="")
 
-    next_slot = models.DateTimeField(_("next run"))  # the first slot that was neither enqueued nor skipped
+    next_slot = models.DateTimeField(_("next run"))  # the first run time that was neither enqueued nor skipped
     due_at = models.DateTimeField()  # `next_slot`, or the time of the next try after an error
 
-    last_slot = models.DateTimeField(_("last run"), null=True)  # of the last job that was enqueued
+    last_slot = models.DateTimeField(_("last run"), null=True)  # the scheduled run time of the last enqueued job
     last_job_id = models.BigIntegerField(_("last job"), null=True)
     last_enqueued_at = models.DateTimeField(null=True)
-    skips = models.JSONField(null=True)  # the most recent skipped slots; see skips.py
+    skips = models.JSONField(null=True)  # the most recently skipped runs; see skips.py
     error = models.TextField(_("error"), db_default="")  # the traceback, while the schedule cannot be fired
     error_at = models.DateTimeField(null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
@@ -75,7 +76,7 @@ class Schedule(models.Model):
 
 
 class ScheduleVersion(models.Model):
-    """One version of the schedules in a project's code. Workers that run it keep it from expiring; see deploys.py."""
+    """The @recurring schedules of one release of a project's code. It expires when no worker runs it; see deploys.py."""
 
     fingerprint = models.CharField(primary_key=True, max_length=32)
     first_seen_at = models.DateTimeField(db_default=ClockTimestamp())

@@ -34,7 +34,7 @@ from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scheduled:
-    """The result of schedule(). `next_slot` is in UTC, and has no effect while the schedule is paused."""
+    """The result of schedule(). `next_slot` is the next run time in UTC, and has no effect while the schedule is paused."""
 
     name: str
     created: bool
@@ -56,7 +56,9 @@ def schedule(
     overlap: Overlap = "allow",
 ) -> Scheduled:
     """
-    Create the schedule with this name, or replace its definition. A pause survives, and a new timing counts from now.
+    Create the schedule with this name, or replace its definition.
+
+    A paused schedule stays paused. If the timing changes, the next run time (slot) is computed from now.
 
     cron, every: a five-field cron expression, or an interval as a timedelta or in seconds. Give exactly one.
     timezone: the zone of the cron expression; TIME_ZONE by default.
@@ -68,7 +70,8 @@ def schedule(
     name. Locks: schedules, unless nothing changes.
     """
     check_name(name)
-    if name in registry.declarations:  # No worker may have stored it yet.
+    # Check the code as well as the table: a @recurring schedule has no row until a worker has started.
+    if name in registry.declarations:
         raise _declared_in_code(name)
     check_task(task)
     check_policies(missed, max_missed, overlap)
@@ -124,7 +127,7 @@ def pause_schedule(name: str, *, by: str = "") -> bool:
 
 def resume_schedule(name: str, *, by: str = "") -> bool:
     """
-    Resume a schedule at its next slot from now. Return False if it was not paused.
+    Resume a schedule at its next run time after now. Return False if it was not paused.
 
     Raises ScheduleDoesNotExist. Locks: schedules.
     """

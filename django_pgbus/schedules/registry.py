@@ -33,7 +33,9 @@ class Declaration:
 
     definition: Definition
     task: AnyTask = field(compare=False)
-    options: tuple[str, str, int]  # backend, queue and priority; a reloaded module repeats them with a new task object
+    # The task's backend, queue and priority. They identify the same declaration when a module reload creates a new task
+    # object.
+    options: tuple[str, str, int]
 
 
 class Registry:
@@ -51,7 +53,7 @@ class Registry:
         return self.declarations.setdefault(name, declaration) == declaration
 
     def definitions(self) -> list[Definition]:
-        """Return the schedules sorted by name. A task that workers cannot find fails when it is due, not here."""
+        """Return the schedules sorted by name. A task that cannot be imported fails only when its schedule is due."""
         return [_resolved(self.declarations[name]) for name in sorted(self.declarations)]
 
 
@@ -84,6 +86,7 @@ def recurring(
         definition.check_name(name)
 
     def declare(task: T) -> T:
+        """Register the schedule under the first candidate name that no different schedule has, and return the task."""
         definition.check_task(task)
         unnamed = Definition(
             name="",

@@ -1,4 +1,4 @@
-"""The record of a schedule's skipped slots. It is stored in the schedule's row, newest first, and has a fixed size."""
+"""The record of a schedule's skipped slots (run times). It is stored in the schedule's row, newest first, up to a limit."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ MAX_RECORDS: Final = 10
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Skip:
     """
-    Consecutive slots that were skipped for the same reason.
+    Consecutive run times of a schedule that were skipped for the same reason.
 
     count: None if there were too many to count.
     job_id: the job that was still unfinished, or that held the uniqueness key.
@@ -53,7 +53,7 @@ def read_skips(stored: str | list[Any] | None) -> list[Skip]:
 
 
 def merge_skips(earlier: Iterable[Skip], later: Iterable[Skip]) -> list[Skip]:
-    """Return the records newest first. `earlier` is newest first, `later` is in the order of its slots."""
+    """Combine two lists of skipped runs into one, newest first. `earlier` is newest first, and `later` is oldest first."""
     skips = list(earlier)
     for skip in later:
         if skips and _cause(skips[0]) == _cause(skip):

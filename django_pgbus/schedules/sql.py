@@ -1,5 +1,5 @@
 """
-The statements of schedules.
+The SQL statements that read and write schedules.
 
 Workers skip locked rows when they fire, so a caller's open transaction delays only the schedules that it changed. Times are
 returned as microseconds since 1970, which does not depend on USE_TZ or on the session's time zone.
@@ -20,8 +20,8 @@ NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000
 
 # --- firing ---------------------------------------------------------------------------------------------
 
-# The only statement of an idle scheduler: one lookup at the start of the index. A worker fires a schedule in code only if
-# its own code version declares that schedule. `after` passes over due rows that another transaction has locked.
+# Find when the next schedule is due, with one index lookup. An idle scheduler polls with only this statement. A @recurring
+# schedule counts only if this worker's code declares it. `after` passes over due rows that another transaction has locked.
 NEXT_DUE = Statement(
     sql="""
     SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now,
@@ -36,14 +36,15 @@ NEXT_DUE = Statement(
     """
 )
 
-# A worker that freezes inside the firing transaction must not keep its schedules locked.
+# Set an idle timeout for the transaction that enqueues scheduled jobs, so that a frozen worker does not keep its schedules
+# locked.
 LIMIT_IDLE_TIME = Statement(
     sql="""
     SELECT set_config('idle_in_transaction_session_timeout', %(timeout)s::text, true)
     """
 )
 
-# `now` is NULL except in test helpers.
+# Lock a batch of due schedules. `now` overrides the database's clock, and is NULL except in test helpers.
 LOCK_DUE = Statement(
     sql=f"""
     SELECT {_ROW},
@@ -60,7 +61,8 @@ LOCK_DUE = Statement(
     locks=("schedules",),
 )
 
-# One snapshot covers the three tables, so a job that moves between them is seen in one of them.
+# Find which of these jobs have not finished. One statement reads all three tables, so a job that moves between them is seen
+# in one of them.
 UNFINISHED_JOBS = Statement(
     sql="""
     SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
@@ -71,7 +73,8 @@ UNFINISHED_JOBS = Statement(
     """
 )
 
-# The rows are already locked. NULL in `slot`, `job_id` and `skips` keeps the stored value.
+# Store the next run time of schedules that the caller has locked. NULL in `slot`, `job_id` and `skips` keeps the stored
+# value.
 ADVANCE = Statement(
     sql="""
     UPDATE pgbus_schedules AS schedule
@@ -92,7 +95,8 @@ ADVANCE = Statement(
     again=("schedules",),
 )
 
-# The rows are already locked. `next_slot` stays, so no slot is lost. A NULL `error` or `retry_at` keeps the stored value.
+# Record an error and a retry time for schedules that the caller has locked. `next_slot` stays, so no run is lost. A NULL
+# `error` or `retry_at` keeps the stored value.
 POSTPONE = Statement(
     sql="""
     UPDATE pgbus_schedules AS schedule
@@ -126,7 +130,7 @@ LOCK = Statement(
     locks=("schedules",),
 )
 
-# Waits for a transaction that inserts the same name, and inserts nothing if that one commits.
+# Insert a schedule. If another transaction is inserting the same name, wait for it, and insert nothing if it commits.
 INSERT = Statement(
     sql="""
     INSERT INTO pgbus_schedules (name, task, payload, backend, queue, priority, cron, every, timezone, missed, max_missed,
@@ -138,7 +142,7 @@ INSERT = Statement(
     """
 )
 
-# The row is already locked. A pause survives.
+# Replace the definition of a schedule that the caller has locked. A paused schedule stays paused.
 UPDATE = Statement(
     sql="""
     UPDATE pgbus_schedules
@@ -212,7 +216,8 @@ RECORD_MANUAL_RUN = Statement(
 
 # --- schedules in code ----------------------------------------------------------------------------------
 
-# `declared` is the number of schedules that this version may fire. If that is all of its own, it has nothing to write.
+# Record that a worker still runs this code version (its set of @recurring schedules). `declared` is the number of rows that
+# list the version. If that equals the number of schedules in the code, the table is up to date.
 RENEW_VERSION = Statement(
     sql="""
     INSERT INTO pgbus_schedule_versions AS version (fingerprint, expires_at)
@@ -228,8 +233,9 @@ RENEW_VERSION = Statement(
     locks=("schedule_versions",),
 )
 
-# No worker could renew while the server was down, so a version that was alive until shortly before its start gets one more
-# lease.
+# For each given code version, return whether it is newer than this worker's and whether a worker still runs it. Workers
+# cannot renew their version while PostgreSQL is down, so every version from before a restart counts as running for one
+# lease period after it.
 VERSIONS = Statement(
     sql="""
     SELECT version.fingerprint,
@@ -245,7 +251,8 @@ VERSIONS = Statement(
 
 # --- sweeps ---------------------------------------------------------------------------------------------
 
-# If a version is renewed while this runs, its worker notices the mark at its next renewal and clears it.
+# Mark the @recurring schedules that no running worker's code declares. If such a worker reports in while this runs, it
+# notices the mark at its next RENEW_VERSION and clears it.
 MARK_REMOVED = Statement(
     sql="""
     WITH live AS (
@@ -267,7 +274,8 @@ MARK_REMOVED = Statement(
     locks=("schedules",),
 )
 
-# A paused schedule is kept, so that it is still paused if its code comes back.
+# Delete schedules that were removed from the code long ago. A paused one is kept, so that it is still paused if its code
+# comes back.
 PURGE_REMOVED = Statement(
     sql="""
     DELETE FROM pgbus_schedules

@@ -12,15 +12,15 @@ from django_pgbus.schedules import stats_sql, store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.skips import Skip, read_skips
 
-# A schedule has one state: the last of these that applies.
+# The state of a schedule. If several apply, the one listed last wins. "removed" means that no running code declares it.
 State = Literal["active", "failing", "paused", "removed"]
 
-MAX_ROWS: Final = 100_000  # that a summary reads
+MAX_ROWS: Final = 100_000  # the most schedules that a summary query reads
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Late:
-    """The most overdue schedule, how many seconds ago its next slot passed, and how many schedules are overdue."""
+    """The most overdue schedule, how many seconds ago it should have run, and how many schedules are overdue."""
 
     name: str
     seconds: float
@@ -38,7 +38,7 @@ class ScheduledTask:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScheduleStats:
-    """One schedule. `next_slot` is None while it is paused or removed. `error` is a traceback, or empty."""
+    """One schedule. `next_slot` is its next run time, or None if it is paused or removed. `error` is a traceback or ""."""
 
     id: int
     definition: Definition

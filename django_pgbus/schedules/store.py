@@ -108,7 +108,8 @@ def update(
     """
     next_slot = stored.next_slot
     if restart or definition.timing != stored.definition.timing:
-        # The clock is read after the lock was taken, so the next slot is later than any slot that a worker has fired.
+        # Read the clock only now, with the row locked, so that the next run time is later than any that a worker has
+        # already enqueued.
         next_slot = definition.timing.next_slot(database_now())
     _write(sql.UPDATE.count, definition, declared_by, next_slot)
 
@@ -119,6 +120,7 @@ def notify_workers() -> None:
 
 
 def _write(run: Callable[..., int], definition: Definition, declared_by: list[str] | None, next_slot: datetime) -> bool:
+    """Run INSERT or UPDATE (`run`) for this definition and notify the workers. Return whether a row was written."""
     target, timing = definition.target, definition.timing
     written = run(
         name=definition.name,
@@ -141,7 +143,7 @@ def _write(run: Callable[..., int], definition: Definition, declared_by: list[st
 
 
 class _Notification:
-    """One NOTIFY per transaction, however many schedules it changed."""
+    """An on-commit hook that sends one NOTIFY per transaction, however many schedules it changed."""
 
     spoken = False
 

@@ -8,12 +8,18 @@ from typing import Final
 from django_pgbus.schedules import sql
 
 BATCH: Final = 1000
-REMOVED_RETENTION: Final = timedelta(days=35)  # Long enough for a monthly `runworker --burst` beside other workers.
+# How long a schedule's row is kept after the last worker that declares it has stopped. It exceeds a month, so that
+# schedules declared only by a monthly `runworker --burst` are not deleted between its runs.
+REMOVED_RETENTION: Final = timedelta(days=35)
 VERSION_RETENTION: Final = timedelta(days=90)
 
 
 def mark_removed() -> int:
-    """Mark the schedules in code that no live version declares, and return how many. Locks: schedules (skipping)."""
+    """
+    Mark as removed the @recurring schedules that no running worker declares, and return how many.
+
+    Locks: schedules (skipping).
+    """
     return sql.MARK_REMOVED.count(limit=BATCH)
 
 
@@ -23,5 +29,9 @@ def purge_removed() -> int:
 
 
 def purge_versions() -> int:
-    """Delete code versions that expired long ago, and return how many. Locks: schedule_versions (skipping)."""
+    """
+    Delete the records of code versions that no worker has run for a long time, and return how many.
+
+    Locks: schedule_versions (skipping).
+    """
     return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=BATCH)

@@ -1,4 +1,4 @@
-"""The slots of a cron expression or an interval. All times are aware, and results are in UTC."""
+"""Compute the slots (run times) of a cron expression or an interval. All times are aware, and results are in UTC."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ ALIASES: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
-FIELD_VALUES: Final = {  # by cronsim's name for the field
+# The valid values of each cron field, for error messages. The keys are the cronsim library's field names.
+FIELD_VALUES: Final = {
     "minute": "0 to 59",
     "hour": "0 to 23",
     "day-of-month": "1 to 31 or L, and a day that the month has",
@@ -57,10 +58,10 @@ class Timing:
         return ZoneInfo(self.timezone)
 
     def slots_after(self, start: datetime) -> Iterator[datetime]:
-        """Yield the slots that are later than `start`, in order."""
+        """Yield the run times that are later than `start`, in order."""
         start = start.astimezone(UTC)
         if self.every is not None:
-            # Counting from the epoch gives the same slots after an edit, a pause or a deploy.
+            # Intervals count from the Unix epoch, so the run times stay the same after an edit, a pause or a deploy.
             yield from (EPOCH + number * self.every for number in count((start - EPOCH) // self.every + 1))
             return
         assert self.cron is not None
@@ -72,11 +73,11 @@ class Timing:
                 yield slot
 
     def next_slot(self, after: datetime) -> datetime:
-        """Return the first slot that is later than `after`."""
+        """Return the first run time that is later than `after`."""
         return next(self.slots_after(after))
 
     def upcoming(self, after: datetime, limit: int) -> list[datetime]:
-        """Return the first `limit` slots that are later than `after`."""
+        """Return the first `limit` run times that are later than `after`."""
         return list(islice(self.slots_after(after), limit))
 
 
@@ -127,7 +128,7 @@ def _interval(every: object) -> timedelta:
 
 @lru_cache(maxsize=1024)
 def _cron(text: str) -> str:
-    """Return the expression with single spaces and without an alias."""
+    """Return the cron expression with single spaces, and with an alias such as @daily expanded."""
     expression = " ".join(text.split())
     expression = ALIASES.get(expression.lower(), expression)
     if problem := _cron_problem(expression):
@@ -136,6 +137,7 @@ def _cron(text: str) -> str:
 
 
 def _cron_problem(expression: str) -> str | None:
+    """Return why a cron expression is invalid, as the end of an error message, or None if it is valid."""
     if len(expression) > MAX_CRON_CHARS or not expression.isascii():
         return f"expected at most {MAX_CRON_CHARS} ASCII characters."
     if expression.startswith("@"):

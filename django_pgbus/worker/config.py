@@ -141,7 +141,8 @@ class WorkerPlan:
     name: str
     processes: int = 1
     health: tuple[str, int] | None = None  # host and port
-    from_command_line: bool = False  # rerunning this program with the same arguments starts `runworker` again
+    # True if `runworker` was started from a shell, so that rerunning this program with the same arguments starts it again.
+    from_command_line: bool = False
 
     def __post_init__(self) -> None:
         if self.processes < 1:

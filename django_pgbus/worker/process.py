@@ -1,9 +1,9 @@
 """
-A worker process: it starts the loops, connects them to each other and shuts them down.
+A worker process: it starts the background threads (loops), connects them to each other and shuts them down.
 
-The process exits when it is asked to, when `--burst` finds no more work, when it is due for recycling, or when a run does
-not stop at its hard limit. At shutdown it settles the jobs that have finished and requeues those that are not running.
-The supervisor requeues the rest after the process has exited.
+The process exits when it is asked to, when `--burst` finds no more work, when it reaches its job, memory or age limit
+(recycling), or when a timed-out job or stream handler does not stop. At shutdown it stores the outcomes of finished jobs
+and requeues those that are not running. The supervisor requeues the rest after the process has exited.
 """
 
 from __future__ import annotations
@@ -51,8 +51,10 @@ from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_A
 
 RECYCLE_CHECK_SECONDS: Final = 1.0
 BURST_CHECK_SECONDS: Final = 0.05
-FLUSH_TIMEOUT_SECONDS: Final = 5.0  # for writing the last outcomes
-DRAIN_TIMEOUT_SECONDS: Final = 2.0  # for the fetch loop to stop claiming, which it cannot confirm without a database
+FLUSH_TIMEOUT_SECONDS: Final = 5.0  # how long shutdown waits for the last job outcomes to be written
+# How long shutdown waits for the fetch loop to confirm that it has stopped claiming. It cannot confirm that while the
+# database is unreachable.
+DRAIN_TIMEOUT_SECONDS: Final = 2.0
 
 
 def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, reports: Reports | None, name: str) -> int:
@@ -204,7 +206,11 @@ class WorkerProcess:
                 return RECYCLE
 
     def _nothing_left(self) -> bool:
-        """Return whether the queues and the streams were both seen empty after the last work. Each can feed the other."""
+        """
+        Return whether `--burst` may exit: both the queues and the streams were seen empty after the last work finished.
+
+        Both are checked again after any work, because a job can append to a stream and a stream handler can enqueue jobs.
+        """
         if not (self._fetch_loop.idle and self._stream_loop.idle and not self._held and self._completer.idle):
             return False
         if (fired_at := self._scheduler.burst_done_at) is None:
@@ -219,20 +225,25 @@ class WorkerProcess:
     # --- shutting down ----------------------------------------------------------------------------------
 
     def _shut_down(self, code: int) -> int:
+        """
+        Stop claiming, give running jobs the grace period, write their outcomes and stop the loops. Return the exit code.
+
+        If jobs are still running after that, a supervised process exits at once and the supervisor requeues them.
+        """
         self._state = "draining"
         self._scheduler.drain()
         self._fetch_loop.drain()
         self._stream_loop.drain()
         if code == RECYCLE:
-            # Recycling waits without a time limit. Otherwise a long job could be interrupted by every recycling and never
-            # finish.
+            # The process is being replaced because it reached its job, memory or age limit, so wait for its jobs without a
+            # time limit. Otherwise a long job could be interrupted by every replacement and never finish.
             while self._busy() and self._shutdown.level == Level.RUN and self._stuck is None:
                 self._shutdown.wait(0.2)
             code = code if self._stuck is None else HARD_TIMEOUT
         grace_ends = time.monotonic() + (0.0 if code == HARD_TIMEOUT else self._plan.grace)
         drained_by = time.monotonic() + DRAIN_TIMEOUT_SECONDS
         while time.monotonic() < grace_ends and self._shutdown.level < Level.NOW:
-            # A claim may be in progress, and its jobs are not in `_held` yet.
+            # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
             drained = self._fetch_loop.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not drained and time.monotonic() < drained_by
             if not (self._busy() or claiming):
@@ -319,7 +330,7 @@ class WorkerProcess:
         self._deadlines.wake()
 
     def _stop_run(self, delivery: Delivery) -> None:
-        """Interrupt a job that was superseded or discarded, if it can be interrupted."""
+        """Interrupt a job that was discarded or whose lease was lost, if it can be interrupted."""
         for group in self._groups:
             group.coroutines.cancel(delivery)
         self._deadlines.wake()

@@ -18,7 +18,11 @@ COLLECT_SECONDS: Final = 0.02
 
 
 class Reporter(Loop):
-    """Reports claimed and ended jobs at once. Starts are collected briefly, and omitted if the job has already ended."""
+    """
+    Tells the supervisor which jobs were claimed, started and ended.
+
+    Claims and ends are sent at once. Starts are collected briefly, and omitted if the job has ended by then.
+    """
 
     part = "reporter"
 
@@ -42,7 +46,7 @@ class Reporter(Loop):
         self._send("claimed", claims)
 
     def started(self, delivery: Delivery) -> None:
-        """Report that a job starts. A suspect is reported immediately, because it may crash the process."""
+        """Report that a job starts. One that was running during a crash is reported at once, as it may crash again."""
         if self._reports is None:
             return
         if delivery.level.suspect:
@@ -54,7 +58,7 @@ class Reporter(Loop):
             self.wake()
 
     def ended(self, deliveries: Iterable[Delivery]) -> None:
-        """Report that jobs were settled or requeued."""
+        """Report that this process no longer holds these jobs, because their outcomes were stored or they were requeued."""
         self._send("ended", [d.id for d in deliveries])
 
     def timed_out(self, delivery: object) -> None:
@@ -80,7 +84,7 @@ class Reporter(Loop):
         self._send("leaving", code)
 
     def step(self) -> float:
-        """Send the starts collected since the last step."""
+        """Send the ids of the jobs that have started since the last step and have not ended yet."""
         starts, self._starts = self._starts, []
         if ids := [d.id for d in starts if self._held.has(d)]:
             self._send("started", ids)

@@ -42,7 +42,8 @@ STATE: Final = {
     "listening": "whether notifications arrive",
 }
 
-# One claimed job: (id, delivery, suspect, constraint). `Holding` explains the fields. A plain tuple pickles fastest.
+# One claimed job: (id, delivery number, whether it was running during an earlier crash, kind of constraint). `Holding`
+# explains the fields. It is a plain tuple because that pickles fastest.
 ClaimedJob = tuple[int, int, bool, str | None]
 # Jobs by their `claimed_at`. The jobs of one claim share that value, so it is sent only once.
 ClaimReport = dict[int | None, list[ClaimedJob]]

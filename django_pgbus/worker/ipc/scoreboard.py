@@ -13,12 +13,14 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 COROUTINES_PER_THREAD: Final = 10
-MAX_BUFFERED_JOBS: Final = 400  # per queue group; all of them may turn out to be async
+# The most claimed jobs that may wait for a thread in one queue group. All of them may turn out to be async, so the
+# scoreboard has a coroutine cell for each.
+MAX_BUFFERED_JOBS: Final = 400
 _IN_USE: Final = 0  # index of the flag that shows whether the scoreboard is reliable
 
 
 class Board:
-    """An array of cells, each holding a running job's id or 0. A cell has one writer at a time."""
+    """The scoreboard: an array of cells, each holding a running job's id or 0. A cell has one writer at a time."""
 
     def __init__(self, cells: Any) -> None:
         self._cells = cells

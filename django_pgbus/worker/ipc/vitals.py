@@ -1,8 +1,9 @@
 """
 Shared memory that lets the supervisor act for a worker process in which a C call holds the GIL.
 
-No Python code runs in such a process, so it cannot report anything. It therefore writes the hard limit of each run
-beforehand. All times are by the monotonic clock, which the processes of a host share.
+No Python code runs in such a process, so it can neither renew its leases nor enforce timeouts. It therefore writes the hard
+limit of each run beforehand: the time at which the process must be ended if the run is still going. All times are by the
+monotonic clock, which the processes of a host share.
 """
 
 from __future__ import annotations
@@ -16,14 +17,15 @@ from typing import Any, Final, NamedTuple
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.runnable import known
 
-MAX_STREAM_HANDLERS: Final = 1000  # stream handlers whose hard limits fit in addition to those of the jobs
+# The number of running stream handlers for which the shared memory has room, in addition to the jobs.
+MAX_STREAM_HANDLERS: Final = 1000
 _ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL = range(3)
 _LIMIT: Final = struct.Struct("ddqqqq")
 _DUE_AT: Final = struct.Struct("d")
 
 
 class Limit(NamedTuple):
-    """The hard limit of one run."""
+    """A running job or stream handler, and the time (`due_at`) at which its process must be ended if it is still running."""
 
     due_at: float
     began: float
@@ -34,7 +36,12 @@ class Limit(NamedTuple):
 
 
 class Vitals:
-    """Shared memory. The worker process writes hard limits and probe replies, and the supervisor writes renewal times."""
+    """
+    Memory shared by a worker process and its supervisor.
+
+    The worker process writes the deadlines of its runs and its replies to liveness probes. The supervisor writes when it
+    renewed the leases on the worker's behalf.
+    """
 
     def __init__(self, context: Any, runs: int) -> None:
         """Allocate space for `runs` concurrent jobs, shared with a process that `context` starts."""
@@ -46,7 +53,7 @@ class Vitals:
     # --- in the worker process; `Watch` calls the first three under its lock ----------------------------
 
     def publish(self, key: object, held: object, due_at: float) -> None:
-        """Write the hard limit of a run that begins in this thread."""
+        """Record that a run begins in this thread, and that the process must be ended if it is still running at `due_at`."""
         if key not in self._offsets:
             if not self._free:
                 return
@@ -59,12 +66,12 @@ class Vitals:
         _LIMIT.pack_into(self._limits, self._offsets[key], due_at, time.monotonic(), thread, *job)
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move a run's hard limit to `due_at`."""
+        """Move the deadline of a run, which `publish()` recorded, to `due_at`."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], due_at)
 
     def withdraw(self, key: object) -> None:
-        """Remove the hard limit of a run that has ended."""
+        """Remove the deadline of a run that has ended."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], 0.0)
             self._free.append(self._offsets.pop(key))
@@ -74,8 +81,10 @@ class Vitals:
         self._times[_ANSWERED] = time.monotonic()
 
     def renewals(self) -> tuple[float, float]:
-        """Return the times of the first and last renewal in the supervisor's latest unbroken series of lease renewals."""
-        last = self._times[_LAST_RENEWAL]  # Read first and written last: a torn read never extends a lease.
+        """Return when the supervisor first and last renewed this process's leases without letting them expire in between."""
+        # Read this value first. The supervisor writes it last, so a read between its two writes never makes a lease look
+        # longer.
+        last = self._times[_LAST_RENEWAL]
         return self._times[_FIRST_RENEWAL], last
 
     # --- in the supervisor ------------------------------------------------------------------------------
@@ -86,11 +95,11 @@ class Vitals:
         return float(self._times[_ANSWERED])
 
     def overdue(self, now: float) -> set[Limit]:
-        """Return the runs that are past their hard limit."""
+        """Return the runs that are past the deadline at which their process must be ended."""
         return {Limit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
 
     def renewed(self, sent: float, committed: float, lease: float) -> None:
-        """Record that the supervisor renewed the leases. A new series starts if the previous renewal had already expired."""
+        """Record that the supervisor renewed the worker's leases. A late renewal counts as the first again."""
         if committed > self._times[_LAST_RENEWAL] + lease:
             self._times[_FIRST_RENEWAL] = committed
         self._times[_LAST_RENEWAL] = sent

@@ -16,10 +16,12 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.worker.loops.outage import Outage
 
-MAX_WAIT_SECONDS: Final = 3600.0  # threading.Event rejects an infinite timeout
+MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; threading.Event rejects an infinite timeout
 FIRST_BACKOFF_SECONDS: Final = 0.1
-MAX_BACKOFF_SECONDS: Final = 1.5  # so that a loop reconnects within 2 s of the database's return
-# A single failure is ignored, because a lost connection is usually replaced at once.
+# The longest wait after an error, chosen so that a loop reconnects within 2 s of the database's return.
+MAX_BACKOFF_SECONDS: Final = 1.5
+# The readiness probe fails after this many consecutive errors in a loop. A single error is ignored, because a lost
+# connection is usually replaced at once.
 FAILURES_UNTIL_NOT_READY: Final = 2
 
 
@@ -32,8 +34,10 @@ class Loop:
         self._wake_event = threading.Event()
         self._stopping = False
         self._failures = 0
-        self.connected_since = float("inf")  # monotonic time; infinite while there is no connection
-        self.outage = Outage()  # A worker process replaces this with one shared by all its loops.
+        # Monotonic time at which the database connection was opened, or infinity while there is none.
+        self.connected_since = float("inf")
+        # Tracks lost connections. A worker process replaces this instance with one that all its loops share.
+        self.outage = Outage()
 
     def step(self) -> float:
         """Do one round of work and return the seconds to wait before the next."""

@@ -25,15 +25,16 @@ WRITE_AT_ONCE_OUTCOMES: Final = 100  # this many outcomes are written without fu
 MAX_OUTCOMES_PER_WRITE: Final = 500
 # Claiming pauses at this many unwritten outcomes, because all their jobs run again if the process dies.
 MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
-MAX_WRITE_RETRIES: Final = 20  # retries after a timeout or a full disk, before a smaller substitute is written
+# How often a write is retried after a timeout or a full disk, before a smaller outcome is stored in its place.
+MAX_WRITE_RETRIES: Final = 20
 
 O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
-# Jobs whose outcome is counted differently in the run statistics. None means that it is not counted.
+# Jobs that the run statistics count under a different category than their outcome suggests. None means "do not count".
 Overrides = MutableMapping[Delivery, Verdict | None]
 
 
 class Completer(ConnectedLoop):
-    """Settles outcomes in bulk. An outcome that cannot be written does not affect the others."""
+    """Writes the outcomes of finished jobs in bulk. One that cannot be written does not affect the others."""
 
     part = "completer"
 
@@ -68,11 +69,11 @@ class Completer(ConnectedLoop):
         return len(self) >= MAX_PENDING_OUTCOMES
 
     def connected(self) -> None:
-        """Pin the query plans."""
+        """Apply the planner settings that keep this connection's query plans stable."""
         PIN_PLANS.hold()
 
     def work(self) -> float:
-        """Settle the collected outcomes, and write the run statistics if they are due."""
+        """Write the collected job outcomes, and the run statistics if they are due."""
         waiting = len(self._outcomes)
         if not waiting:
             return self._counter.write_if_due()
@@ -85,15 +86,18 @@ class Completer(ConnectedLoop):
             self._settle(batch)
         except Exception as error:
             if self.is_loss(error) or unstorable.is_temporary(error):
-                # Retrying is safe: each write is fenced by its delivery number.
+                # Put the batch back. Writing it twice is safe, because a write applies only while the job's row still has
+                # the delivery number of this claim.
                 self._outcomes.extendleft(reversed(batch))
             else:
-                self._held.drop(outcome.delivery for outcome in batch)  # Let their leases expire.
+                # Give up on these outcomes. The jobs' leases are no longer renewed, so they expire and the jobs run again.
+                self._held.drop(outcome.delivery for outcome in batch)
             raise
         finally:
             self._busy = False
         self._collecting_since, self._tries = time.monotonic(), 0
-        # flush() waits for only one write of the statistics, which must include the remaining outcomes.
+        # At shutdown, write the remaining outcomes before the statistics, because flush() waits for only one write of the
+        # statistics.
         if self._outcomes and self._counter.flush_requested:
             return 0.0
         wait = self._counter.write_if_due()
@@ -133,7 +137,8 @@ class Completer(ConnectedLoop):
         self._requeue([outcome.delivery for outcome in by_type[HandBack]], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
-        # Count last. If the connection is lost above, the outcomes are settled again and would be counted twice.
+        # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
+        # twice.
         self._counter.count(batch, overrides)
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
@@ -148,9 +153,16 @@ class Completer(ConnectedLoop):
         settle: Callable[[Sequence[O], float], Any],
         overrides: Overrides,
     ) -> None:
+        """
+        Store outcomes of one type with `settle`: all at once, or one by one if that fails.
+
+        Report the jobs that this worker no longer held and those that were discarded, and note in `overrides` how the run
+        statistics should count them.
+        """
         if not outcomes:
             return
-        # Writes report their results by job id, so two deliveries of the same job are settled separately.
+        # A batch can hold two outcomes of one job, if this process claimed it twice. Write them separately, because a write
+        # reports its results by job id.
         last = {outcome.delivery.id: outcome for outcome in outcomes}
         if len(last) < len(outcomes):
             self._write(kind, [one for one in outcomes if last[one.delivery.id] is not one], settle, overrides)
@@ -163,8 +175,8 @@ class Completer(ConnectedLoop):
             written = self._one_by_one(outcomes, settle, overrides)
         missing = [outcome for outcome in outcomes if outcome.delivery.id not in written]
         if missing:
-            # A job is missing either because it was settled by a COMMIT whose reply was lost, or because it was
-            # superseded.
+            # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
+            # the job was superseded: this worker lost its lease.
             before = lifecycle.settled_before([outcome.delivery for outcome in missing])
             for outcome in missing:
                 if outcome.delivery.id not in before:

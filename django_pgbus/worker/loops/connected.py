@@ -63,7 +63,12 @@ class ConnectedLoop(Loop):
         return wait
 
     def trouble(self) -> str | None:
-        """Also report a long-running statement, except in the dispatcher, whose slow sweeps delay no job."""
+        """
+        Return why this loop is not working, or None if it is healthy.
+
+        A long-running statement counts as a problem, except in the loop that runs the maintenance sweeps, which delays no
+        job.
+        """
         answers = getattr(self._connection, "pgbus_answers", None)
         if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":
             return f"{self.part} has waited {waited:.0f} s for a statement"

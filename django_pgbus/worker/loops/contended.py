@@ -1,4 +1,8 @@
-"""Claimed jobs that cannot start yet, because another transaction has locked the slot, key or event claim they need."""
+"""
+Claimed jobs that cannot start yet, because another transaction has locked a row that they need.
+
+That row is a concurrency slot, a uniqueness key, or the record that an idempotent handler is processing an event.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from django_pgbus.worker.pools.queue_group import QueueGroup
 
 
 class ContendedJobs:
-    """The lock-contended jobs of one process, oldest first. Only the fetch loop's thread uses this class."""
+    """Claimed jobs that wait for a row lock before they can start, oldest first. Used only by the fetch loop."""
 
     def __init__(self) -> None:
         self._jobs: list[tuple[QueueGroup, Delivery]] = []
@@ -35,11 +39,15 @@ class ContendedJobs:
         return sum(owner is group for owner, _ in self._jobs)
 
     def newest_if_suspect(self) -> Delivery | None:
-        """Return the most recently added job if it is a suspect."""
+        """Return the most recently added job if it is a suspect (it was running when a process crashed), or else None."""
         return next((delivery for _, delivery in self._jobs[-1:] if delivery.level.suspect), None)
 
     def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
-        """Remove and return the jobs of `group`. A suspect runs in isolation, so it stays until the buffer is empty."""
+        """
+        Remove and return the jobs of `group`.
+
+        A suspect (a job that was running when its process crashed) stays here until no other job is waiting for a thread.
+        """
         taken = [
             delivery
             for owner, delivery in self._jobs

@@ -1,4 +1,4 @@
-"""Count settled outcomes for the run statistics and write the sums periodically. Errors here never block settling."""
+"""Count job outcomes for the run statistics and write the sums periodically. Errors here never block storing outcomes."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SNOOZED: Final = Verdict.SNOOZED
 
 
 class Counter:
-    """The unwritten run statistics of one process. The completer calls it, and it uses the completer's connection."""
+    """This process's unwritten run statistics. The thread that stores job outcomes writes them on its connection."""
 
     def __init__(self, interval: float) -> None:
         """`interval` is the minimum number of seconds between two writes."""
@@ -63,7 +63,8 @@ class Counter:
         now = time.monotonic()
         if now < self._due and not self.flush_requested:
             return self._due - now
-        self.flush_requested = False  # A flush gets one attempt, so that a failing write does not delay shutdown.
+        # Clear the request before writing. Shutdown then waits for only one attempt, even if the write fails.
+        self.flush_requested = False
         self._due = now + self._interval
         try:
             self._tally.write()
@@ -85,7 +86,7 @@ def verdict_of(outcome: Outcome) -> Verdict:
 
 
 def count_at_once(outcome: Outcome) -> None:
-    """Count one outcome that the supervisor settled for a worker process. An error is reported, not raised."""
+    """Count one outcome that the supervisor stored on behalf of a worker process. An error is reported, not raised."""
     tally = Tally()
     tally.add(outcome.delivery, verdict_of(outcome), None if _has_not_run(outcome) else outcome.ran_for)
     try:

@@ -9,17 +9,17 @@ from typing import Final
 from django_pgbus.tasks.execution.timeouts import Held, Watch
 from django_pgbus.worker.loops.base import Loop
 
-# A step that is this late means that a C call held the GIL or the process was suspended.
+# If this loop wakes up this much too late, the whole process was stalled: a C call held the GIL, or it was suspended.
 STALLED_AFTER_SECONDS: Final = 1.0
 
 
 class DeadlineLoop(Loop):
-    """Interrupts the overdue runs of a `Watch`, and calls `on_stuck` once for each run that does not stop."""
+    """Interrupts jobs and stream handlers that time out, and calls `on_stuck` once for each that does not stop."""
 
     part = "deadlines"
 
     def __init__(self, watch: Watch, on_stuck: Callable[[Held], None], check_leases: Callable[[], float]) -> None:
-        """`check_leases` expires unconfirmed leases and returns the seconds until it should be called again."""
+        """`check_leases` marks leases that were not renewed in time as lost, and returns the seconds until its next call."""
         super().__init__()
         self._watch = watch
         self._on_stuck = on_stuck
@@ -29,8 +29,9 @@ class DeadlineLoop(Loop):
         self._reported: set[Held] = set()
 
     def step(self) -> float:
-        """Interrupt overdue runs and return the seconds until the next deadline."""
-        if time.monotonic() >= self._next_check:  # Not on every step: each run with a timeout wakes this loop.
+        """Interrupt the jobs and stream handlers that have timed out, and return the seconds until the next deadline."""
+        # Check the leases at intervals, not on every step, because each job that starts with a timeout wakes this loop.
+        if time.monotonic() >= self._next_check:
             self._next_check = time.monotonic() + self._check_leases()
         now = time.monotonic()
         if now > self._next_step + STALLED_AFTER_SECONDS:

@@ -55,7 +55,7 @@ class Dispatcher(ConnectedLoop):
         return max(0.0, min(self._due.values()) - time.monotonic())
 
     def _next_run_at(self, sweep: Sweep) -> float:
-        """Return the next multiple of the sweep's interval, so that sweeps coincide and share one `IN_USE` query."""
+        """Return when the sweep runs next. Times are multiples of its interval, so that sweeps share one `IN_USE` query."""
         return self._began + ((time.monotonic() - self._began) // sweep.interval + 1) * sweep.interval
 
     def _unused(self) -> set[str]:

@@ -9,17 +9,19 @@ from typing import Final
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# Producers send at most one notification per level every 50 ms. Keep claiming a little longer than that, to find the
-# jobs whose notification was suppressed.
+# How long the fetch loop keeps claiming after a notification. Producers send at most one notification per queue and
+# priority every 50 ms, so claiming a little longer than that finds the jobs whose notification was suppressed.
 FAST_POLL_SECONDS: Final = 0.055
 FAST_POLL_PAUSE_SECONDS: Final = 0.002
-PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005  # a producer that enqueues in a loop has committed again by then
-# Under steady traffic the fast-poll window never closes, and most of its claims would find nothing.
+# The pause after a claim that found jobs. A producer that enqueues in a loop has committed its next job by then.
+PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
+# The longest pause between claims while all queue groups are busy. Under steady traffic, notifications keep the fast
+# polling going forever, and with shorter pauses most claims would find nothing.
 PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
 
 
 class FastPoll:
-    """Tracks whether the window is open, and how long to pause between claims while it is."""
+    """Tracks the short window after a notification in which the fetch loop keeps claiming, and the pause between claims."""
 
     def __init__(self) -> None:
         self._until = 0.0
@@ -30,19 +32,20 @@ class FastPoll:
         self._busy_seconds = 0.0
 
     def open(self) -> None:
-        """Open or extend the window, because a notification has arrived."""
+        """Start or extend the period of fast polling, because a notification has arrived."""
         self._until = time.monotonic() + FAST_POLL_SECONDS
 
     @property
     def is_open(self) -> bool:
-        """Return True until a claim has started after the end of the window."""
+        """Return True until a claim starts at least FAST_POLL_SECONDS after the last notification."""
         return self._claim_started_at < self._until
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
         """Measure how long the queue groups have been busy. The fetch loop calls this once per round, before claiming."""
         self._found = False
         now = time.monotonic()
-        # A long job must not slow down a series of short jobs that runs beside it.
+        # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
+        # long job would lengthen the pauses for the short jobs that run beside it.
         if all(delivery.ended for delivery in self._latest) or not all(group.running for group in groups):
             self._idle_at, self._latest = now, []
         self._busy_seconds = now - self._idle_at
@@ -57,7 +60,7 @@ class FastPoll:
 
     @property
     def is_busy(self) -> bool:
-        """Return whether all queue groups have been running jobs for longer than the usual pause."""
+        """Return whether all queue groups have been running jobs for longer than FAST_POLL_PAUSE_SECONDS."""
         return self._busy_seconds > FAST_POLL_PAUSE_SECONDS
 
     @property

@@ -5,6 +5,9 @@ Each round reads the notifications, moves due jobs into their queues, polls if t
 for every queue group with free capacity. After an empty claim the loop sleeps, unless a notification arrived just before.
 Producers suppress notifications that closely follow one another, so the loop then keeps claiming for a short time, the
 fast-poll window.
+
+A *level* is one queue at one priority. *Suspects*, the jobs that were running when their process crashed, have separate
+levels and are claimed one at a time.
 """
 
 from __future__ import annotations
@@ -39,7 +42,8 @@ POLL_AFTER_MOVE_SECONDS: Final = 0.05  # delay of the next poll after due jobs w
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 DECLARE_RETRY_SECONDS: Final = 15.0  # between attempts to write the event subscriptions
 STALL_CHECK_SECONDS: Final = 0.005  # between checks for buffered jobs that are stuck behind a long job
-# How long to remember a level that is known only from a notification. Producers write its row at least once a minute.
+# How long to keep claiming from a level (a queue and priority) that a notification named but the levels table does not
+# list. Producers write that table's row at least once a minute.
 LEVEL_TTL_SECONDS: Final = 120.0
 
 
@@ -68,21 +72,23 @@ class FetchLoop(ConnectedLoop):
         self._reporter = reporter
         self._stop_run = stop_run
         self._declare = declare
-        self._declare_at = 0.0  # infinite once the subscriptions are written
-        self._last_declared = 0.0  # database time of the newest subscription, read after writing ours
+        self._declare_at = 0.0  # when to write the event subscriptions; infinite once they are written
+        # Database time of the newest event subscription, read after writing ours. If it later goes back, a failover lost
+        # them.
+        self._last_declared = 0.0
         self._new_server = False  # a poll detected a failover, and the cached state is not yet reset
         self._completer_is_behind = completer_is_behind
         self._waits_for_completer = False
         self._claimer = Line()
         self._levels: dict[Level, bool] = {}
         self._paused: set[str] = set()  # names of the paused queues, as of the last poll
-        self._notified_levels: dict[Level, float] = {}  # levels named by notifications, with their expiry times
+        self._notified_levels: dict[Level, float] = {}  # expiry time of each notified queue and priority
         self._notifications: deque[Any] = deque()
         self._next_poll = 0.0
         self._next_due = float("inf")
         self._fast_poll = FastPoll()
         self._draining = False
-        self._to_requeue: list[Delivery] = []  # taken out of the buffers and not yet requeued
+        self._to_requeue: list[Delivery] = []  # claimed jobs that will not run here and are not yet requeued
         self._next_requeue = 0.0
         self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
@@ -92,7 +98,8 @@ class FetchLoop(ConnectedLoop):
         self._found_nothing = False  # at the last poll no job was held, ready or due
         self.empty_at = 0.0 if capsules else float("inf")  # start of the last poll that found nothing
         self._claim_in_progress = False
-        # After a claim whose reply was lost, jobs may be leased to this process without its knowledge until this time.
+        # If a claim fails, it may still have committed and leased jobs that this process does not know about. This is the
+        # monotonic time at which those leases expire.
         self._in_doubt_until = 0.0
         self._poll_failed = False
 
@@ -105,12 +112,12 @@ class FetchLoop(ConnectedLoop):
 
     def on_notifications(self, notifications: list[Any]) -> None:
         """Queue notifications from other processes. The loop reads them between claims, never during one."""
-        if self._groups and not self._draining:  # Otherwise they would pile up unread.
+        if self._groups and not self._draining:  # A loop that is not claiming would never read them.
             self._notifications.extend(notifications)
             self.wake()
 
     def catch_up(self) -> None:
-        """Poll and rescan all levels once, because notifications may have been missed."""
+        """Poll at once and look for overlooked jobs in all queues, because notifications may have been missed."""
         self.on_notifications([["look"]])
 
     def drain(self) -> None:
@@ -124,7 +131,7 @@ class FetchLoop(ConnectedLoop):
         self.wake()
 
     def on_settled(self) -> None:
-        """Resume claiming if the loop was waiting for the completer to catch up."""
+        """Resume claiming if it was paused because too many job outcomes were waiting to be written."""
         if self._waits_for_completer:
             self.wake()
 
@@ -138,18 +145,19 @@ class FetchLoop(ConnectedLoop):
     # --- the loop's own thread --------------------------------------------------------------------------
 
     def connected(self) -> None:
-        """Pin the query plans and reset the cached state."""
+        """Apply the planner settings that keep query plans stable, and reset the cached state."""
         PIN_PLANS.hold()
         self._reset()
 
     def _reset(self) -> None:
-        """Renew the leases, find all levels and discard cached positions, since a failover may have lost commits."""
+        """Renew the leases, rediscover the queues and forget the claim positions, as a failover may have lost commits."""
         renewal = heartbeat.renew(self._held, self._plan.lease)
         for delivery in (*renewal.superseded, *renewal.discarded):
             self._stop_run(delivery)
         sweeps.find_levels()
         if self._last_declared and sql.LAST_DECLARED.row().seconds < self._last_declared:
-            # Rewrite the subscriptions only if they were lost: a newer release may have replaced them.
+            # A failover lost the event subscriptions, so write them again. They are not rewritten at every reconnect,
+            # because a newer release may have replaced them.
             self._declare_at = 0.0
         self._claimer.forget()
         self._next_poll = 0.0
@@ -237,18 +245,20 @@ class FetchLoop(ConnectedLoop):
         """Claim for each queue group. Return True if more jobs may be ready and there is capacity for them."""
         self._fast_poll.start_claim()
         full = suspects_wait = False
-        self._may_have_work = False  # Reset before reading capacities, so that a concurrent on_capacity() is not lost.
+        self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
         for group in self._groups:
             capacity = max(0, group.capacity() - self._contended.count(group))
             if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
                     suspects_wait = True
-                    # Let the buffer run empty first, so that no buffered job starts unnoticed beside the suspect.
+                    # Claim nothing until the jobs waiting for a thread have started. Otherwise one of them could start
+                    # unnoticed beside the suspect (a job that was running during a crash).
                     continue
                 claimed, deliveries = self._take(group, group.suspects, 1)
                 if claimed:
-                    suspects_wait = True  # There may be more.
-                # A lock-contended suspect will run later, so the next suspect must wait for it too.
+                    suspects_wait = True  # More suspects (jobs that were running during a crash) may be queued.
+                # Allow only one suspect (a job that was running during a crash) at a time. One that is still waiting for a
+                # row lock counts too, because it will run later.
                 if claimed and (suspect := deliveries[0] if deliveries else self._contended.newest_if_suspect()):
                     self._suspects.on_claimed(suspect)
                     capacity -= 1
@@ -283,21 +293,21 @@ class FetchLoop(ConnectedLoop):
         return claimed, deliveries
 
     def _acquire(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
-        """Acquire the slots, keys and event claims that the jobs need. Return the jobs that may run, in order."""
+        """Acquire the jobs' concurrency slots, uniqueness keys and idempotency records. Return the jobs that may run."""
         try:
             picked = self._try_acquire([delivery for delivery in deliveries if delivery.constraints is not None])
         except BaseException:  # A signal receiver may even raise SystemExit.
-            self._to_requeue.extend(deliveries)  # No job may run while it is unknown what was acquired.
+            self._to_requeue.extend(deliveries)  # Requeue all, as it is unknown which slots and keys they hold.
             raise
-        gone = picked.gone
-        self._reporter.ended(self._held.drop(gone))
+        dropped = picked.gone
+        self._reporter.ended(self._held.drop(dropped))
         self._contended.add(group, picked.contested)
-        away = {id(delivery) for delivery in (*gone, *picked.contested)}
-        return [delivery for delivery in deliveries if id(delivery) not in away]
+        cannot_run = {id(delivery) for delivery in (*dropped, *picked.contested)}
+        return [delivery for delivery in deliveries if id(delivery) not in cannot_run]
 
     def _try_acquire(self, deliveries: list[Delivery]) -> PickedUp:
         """
-        Acquire constraints for all jobs at once, or one by one if that fails.
+        Acquire the concurrency slots, uniqueness keys and idempotency records of all jobs at once, or one by one on error.
 
         A job that causes an error is marked so that `Executor.prepare` does not run it. The other jobs are unaffected.
         """
@@ -315,7 +325,7 @@ class FetchLoop(ConnectedLoop):
         return picked
 
     def _retry_contended(self) -> float:
-        """Retry the lock-contended jobs if a retry is due. Return the seconds until the next retry."""
+        """Retry the jobs that a row lock kept from starting, if it is time. Return the seconds until the next try."""
         if not self._contended:
             return float("inf")
         wait = self._contended.retry_at - time.monotonic()
@@ -341,14 +351,14 @@ class FetchLoop(ConnectedLoop):
         moved = lifecycle.move_due(self._queues())
         self._may_have_work |= bool(moved)
         if len(moved) >= delayed.BATCH:
-            self._next_due = 0.0  # There may be more.
+            self._next_due = 0.0  # The batch was full, so more delayed jobs may be due.
         wake.announce({Level(queue, priority, suspect) for queue, priority, suspect, _ in moved})
         new = {Level(q, p, s) for q, p, s, _ in moved} - self._levels.keys()
         if new:
             self._set_levels({**self._levels, **{level: level.queue in self._paused for level in new}})
         if len(moved) > sum(group.capacity() for group in self._groups):
             wake.wake_for(moved)  # This process cannot run them all, so notify other workers.
-        # The poll finds out when the next delayed job is due.
+        # Poll soon, to find out when the next delayed job is due.
         self._next_poll = min(self._next_poll, time.monotonic() + POLL_AFTER_MOVE_SECONDS)
 
     def _poll_if_due(self) -> bool:
@@ -364,9 +374,9 @@ class FetchLoop(ConnectedLoop):
         return True
 
     def _poll(self) -> None:
-        """Refresh the levels, pauses and due times, requeue expired jobs, and record whether jobs may be ready."""
+        """Read which queues have ready jobs or are paused, and when delayed jobs are due. Requeue expired jobs."""
         began = time.monotonic()
-        nothing_held = not self._held  # A running job may still enqueue another.
+        nothing_held = not self._held  # Checked first: a running job could enqueue another after the poll.
         levels = [level for level in self._levels if self._serves(level.queue)]
         polled = self._claimer.poll(levels, self._queues(), self._plan.lease)
         self._new_server |= polled.new_server
@@ -387,8 +397,8 @@ class FetchLoop(ConnectedLoop):
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
         nothing = not changed and self._nothing_in(polled) and self._next_due > now
-        # Jobs taken by a claim whose reply was lost reappear only after their leases expire, and only a rescan finds
-        # them.
+        # Report "no work left" only if this poll also searched for jobs that claims had skipped (`looked`), and any jobs
+        # leased by a claim whose reply was lost have expired. Only that search finds such jobs.
         self._found_nothing = nothing_held and nothing and polled.looked and began > self._in_doubt_until
         self._claim_in_progress = False
         if self._found_nothing:
@@ -403,14 +413,15 @@ class FetchLoop(ConnectedLoop):
         self._found_nothing = False
         claims.completed.clear()
         wake.forget_announced()
-        # Producers that registered these levels on the old server may not have noticed the failover yet.
+        # Register the known levels (queue and priority) on the new server. Producers that registered them on the old one
+        # may not have noticed the failover yet.
         wake.announce(self._levels)
         self._reset()
         self._new_server = False
         signals.server_changed.send_robust(sender=type(self))
 
     def _recently_notified(self, polled: Polled, now: float) -> dict[Level, bool]:
-        """Return the levels named by recent notifications. Their rows may have been deleted or not written yet."""
+        """Return the recently notified levels (queue and priority), whose rows may be deleted or not written yet."""
         self._notified_levels = {level: until for level, until in self._notified_levels.items() if until > now}
         return {level: level.queue in polled.paused for level in self._notified_levels if level in self._levels}
 
@@ -418,7 +429,7 @@ class FetchLoop(ConnectedLoop):
         return not any(not self._levels.get(level, True) for level in polled.free) and not polled.lapsed
 
     def _set_levels(self, levels: dict[Level, bool]) -> None:
-        """Store the levels and their paused flags, and requeue the buffered jobs of paused queues."""
+        """Store the levels (queue and priority) to claim from, and requeue the unstarted jobs of paused queues."""
         self._levels = levels
         paused = {level.queue for level, stopped in levels.items() if stopped}
         back = self._contended.take_queues(paused)

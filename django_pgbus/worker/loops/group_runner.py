@@ -1,4 +1,10 @@
-"""The state of one stream consumer group in this process, and the thread that runs the group's handler."""
+"""
+The state of one stream consumer group in this process, and the thread that runs the group's handler.
+
+A *range* is a run of consecutive stream entries that is claimed under one lease. A *retry entry* is a single entry that is
+handled separately, for example after a failure. A *gap* is a position whose entry is not visible, because its transaction
+is still open or has rolled back.
+"""
 
 from __future__ import annotations
 
@@ -27,19 +33,24 @@ from django_pgbus.tasks.execution.executor import announce
 from django_pgbus.tasks.execution.timeouts import Watch
 from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
 
-PREFETCH_RANGES: Final = 1  # ranges claimed in advance while the handler is busy
-KEY_CHECK_SECONDS: Final = 0.01  # between checks for keys that an earlier range still holds
-# A gap is probed at intervals of a twentieth of its age, within these bounds.
+PREFETCH_RANGES: Final = 1  # ranges (batches of stream entries) claimed in advance while the handler is busy
+# Seconds between checks while an entry waits for an earlier entry with the same ordering key to be handled.
+KEY_CHECK_SECONDS: Final = 0.01
+# The shortest and longest wait before checking again on a gap (a stream position that is not committed yet). Within these
+# bounds, the wait is a twentieth of the time that the group has been blocked.
 GAP_PROBE_BOUNDS_SECONDS: Final = (0.005, 0.25)
 MAX_RETRY_ENTRIES_PER_CLAIM: Final = 20
-SLOW_SEARCH_SECONDS: Final = 0.02  # a slower search for retry entries has skipped over one key's backlog
+# A search for entries to retry counts as slow above this duration. It usually had to skip many entries that wait behind an
+# earlier one with the same ordering key.
+SLOW_SEARCH_SECONDS: Final = 0.02
 SEARCH_BACKOFF_FACTOR: Final = 10  # after a slow search, wait this many times its duration
-MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0  # the search may have been slow only because it waited for a lock
+# The longest wait after a slow search. It is capped because the search may only have been waiting for a lock.
+MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0
 
 
 @dataclass(slots=True, eq=False)
 class WorkItem:
-    """Work for the handler thread: either a range with the keys of its entries, or a retry entry."""
+    """Work for the handler thread: a range of consecutive stream entries with their ordering keys, or one entry to retry."""
 
     lease: Range | Alone
     keys: dict[int, str | None] = field(default_factory=dict)
@@ -63,26 +74,31 @@ class GroupRunner:
         self.consumer = consumer
         self.group: GroupId | None = None
         self.fence = Fence()
-        self.claimed = 0  # the last known position of the group's cursor
+        self.claimed = 0  # the stream position up to which the group had claimed entries when last read
         self.refused: str | None = None
         self.paused = False
         self.log_faults: list[str] = []
-        self.epoch = ""  # identifies the incarnation of the log that `fence` describes
+        # Changes when the stream's log table is recreated or repaired. The positions cached in `fence` are then invalid.
+        self.epoch = ""
         self.failures = 0  # consecutive failures of this group's statements
         self.backoff_until = 0.0
-        self.has_expired_range = False  # a range's lease has expired, so it can be reclaimed
+        self.has_expired_range = False  # the lease on a batch of entries has expired, so this process can take it over
         self.may_have_work = True  # the next claim may find entries
         self._at_gap = False  # the last claim stopped at an uncommitted position
         self.fast_poll_until = 0.0
-        self._blocked_since: float | None = None  # since when entries have been waiting behind a gap
+        # Monotonic time since which the group has been blocked by an uncommitted stream position, or None.
+        self._blocked_since: float | None = None
         self.due_at = 0.0  # monotonic time at which the next retry entry is due
-        self.claimed_retries_last = False  # the last claim took retry entries, not a range
-        self._waits_for_keys = False  # the due retry entries wait for earlier ones with the same key
-        self._freed_keys: set[str] = set()  # keys of the retry entries that ended since the last search
+        self.claimed_retries_last = False  # the last claim took entries to retry, not new entries
+        # True if the entries that are due for a retry must wait for earlier ones with the same ordering key.
+        self._waits_for_keys = False
+        # Ordering keys whose retried entry has finished since the last search, so that their next entry can be claimed.
+        self._freed_keys: set[str] = set()
         self._next_full_search = 0.0  # when retry entries may next be searched from the start
-        self._searched_to = 0  # where the last search reached its limit; 0 if it reached the end
+        # The position at which the last search for entries to retry hit its row limit, or 0 if it reached the end.
+        self._searched_to = 0
         self.pending_token: uuid.UUID | None = None  # the token of a claim whose reply has not arrived
-        self.done: deque[Range] = deque()  # handled ranges, which the next claim commits
+        self.done: deque[Range] = deque()  # ranges of entries that were handled; the next claim commits them
         self.ended: deque[WorkResult] = deque()
         self._watch = watch
         self._on_deadline_set = on_deadline_set
@@ -99,7 +115,7 @@ class GroupRunner:
 
     @property
     def capacity(self) -> int:
-        """Return how many ranges to claim now."""
+        """Return how many more ranges (batches of stream entries) the handler thread can accept now."""
         return max(0, PREFETCH_RANGES + 1 - self._waiting - self._busy)
 
     @property
@@ -108,7 +124,7 @@ class GroupRunner:
         return self._busy or bool(self._waiting) or bool(self.ended)
 
     def held(self) -> list[Range | Alone]:
-        """Return the ranges and retry entries that this process holds for the group. Thread-safe."""
+        """Return the leases on stream entries that this process holds for the consumer group. Thread-safe."""
         with self._lock:
             return list(self._held)
 
@@ -123,7 +139,8 @@ class GroupRunner:
             self._held.add(item.lease)
             self._waiting += 1
         proxy_renewals.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
-        # The lease expired before it was reported to the supervisor.
+        # If the lease has already expired, mark it as lost. The supervisor has only now been told about it, so it cannot
+        # have renewed it on this process's behalf.
         if time.monotonic() - item.lease.confirmed_at > item.lease.lasts:
             item.lease.superseded = True
         self._items.put(item)
@@ -152,9 +169,13 @@ class GroupRunner:
     # --- the cursor and gaps (uncommitted positions); called by the stream loop -------------------------
 
     def observe(self, row: Any, now: float) -> None:
-        """Update the cursor and the visibility horizon from a probe, and decide whether a claim can make progress."""
+        """
+        Apply the group's row from the stream loop's status query, and decide whether a claim could find entries.
+
+        The row shows how far the group has claimed, where the stream ends, and which appends have finished.
+        """
         fence = self.fence
-        if row.head < fence.head:  # The server was restored from a snapshot.
+        if row.head < fence.head:  # The stream got shorter, so the server was restored from a backup.
             fence.forget()
         fence.head = max(fence.head, row.head)
         fence.settled = max(fence.settled, row.settled_head)
@@ -169,30 +190,31 @@ class GroupRunner:
             self._blocked_since = now
 
     def suspend(self) -> None:
-        """Stop watching for gaps and due retry entries, because the group is paused or halted."""
+        """Stop checking for uncommitted entries and due retries, because the group is paused or halted by an error."""
         self._blocked_since = None
         self.due_at = float("inf")
         if self.refused:
             self.fence.forget()
 
     def gap_probe_interval(self, now: float) -> float:
-        """Return the seconds until the gap that blocks this group should be probed again, or infinity without a gap."""
+        """Return the seconds until the uncommitted entry blocking this group is rechecked, or infinity if there is none."""
         if self._blocked_since is None:
             return float("inf")
         shortest, longest = GAP_PROBE_BOUNDS_SECONDS
         return min(longest, max(shortest, (now - self._blocked_since) / 20))
 
     def prepare_claim(self) -> None:
-        """If the last claim stopped at a gap, find out whether the next one may skip it. `fence` stores the answer."""
+        """If the last claim stopped at a missing stream position, record in `fence` whether the next may skip it."""
         if self._at_gap:
             self._may_pass_gap()
 
     def advance(self, claim: leases.Claim) -> bool:
-        """Record the cursor that a claim returned, and return whether it moved."""
+        """Record the stream position that a claim reached, and return whether it moved forward."""
         assert claim.claimed is not None
         moved = claim.claimed > self.claimed
         self.claimed = claim.claimed
-        # Keep claiming while the cursor advances. If it stops at a gap, the next probe decides.
+        # Keep claiming while the position advances. If it stops at an uncommitted entry, the next status query decides when
+        # to continue.
         self.may_have_work = moved and self.fence.head > self.claimed
         self._at_gap = self.may_have_work and (claim.range is None or len(claim.range.rows) < self.consumer.limit)
         if moved:
@@ -200,7 +222,7 @@ class GroupRunner:
         return moved
 
     def _may_pass_gap(self) -> bool:
-        """Return whether the next claim can skip a gap, if it meets one."""
+        """Return whether the next claim may skip missing stream positions, because no transaction can still fill them."""
         assert self.group is not None
         if self.fence.settled <= self.claimed:
             return False
@@ -214,11 +236,11 @@ class GroupRunner:
 
     def claim_retries(self, sent: float, *, lease_seconds: float, poll_seconds: float) -> list[Alone]:
         """
-        Claim the retry entries that are due. `sent` is the current monotonic time.
+        Claim the stream entries that are due for a retry. `sent` is the current monotonic time.
 
-        A search from the start is slow if it has to skip one key's backlog, so a slow search is not repeated for a while.
-        Until then, claims continue from where that search stopped. Once they reach the end, they check only the keys
-        whose entries have just been handled.
+        A search from the start is slow if it has to skip many entries that wait behind one ordering key, so a slow search
+        is not repeated for a while. Until then, claims continue from where that search stopped. Once they reach the end,
+        they check only the keys whose entries have just been handled.
         """
         assert self.group is not None
         self.due_at = sent + poll_seconds
@@ -246,11 +268,11 @@ class GroupRunner:
         return self.due_at <= now and not self._waits_for_keys
 
     def on_result(self) -> None:
-        """Record that a handler has finished, which may have freed a key or created a due retry entry."""
+        """Record that a handler has finished, so entries that were waiting for its ordering keys may now be claimable."""
         self._waits_for_keys = False
 
     def on_key_freed(self, key: str) -> None:
-        """Record that a retry entry has ended, so the next one with its key can be claimed."""
+        """Record that a retried entry has finished, so the next entry with the same ordering key can be claimed."""
         self._freed_keys.add(key)
 
     def on_entries_failed(self) -> None:
@@ -258,11 +280,11 @@ class GroupRunner:
         self.due_at = 0.0
 
     def on_range_split(self) -> None:
-        """Search for retry entries in the next round, because a range was split into them."""
+        """Search for entries to retry in the next round, because a crashing batch was split into single entries."""
         self.due_at, self._waits_for_keys = 0.0, False
 
     def on_retries_routed(self, *, found: bool, next_at: float) -> None:
-        """Record an attempt to route leftover retry entries into queues, and when to try again."""
+        """Record whether entries awaiting a retry were found and enqueued as jobs, and when to look for more."""
         self.due_at, self._waits_for_keys = next_at, not found
 
     # --- the handler thread -----------------------------------------------------------------------------
@@ -272,7 +294,7 @@ class GroupRunner:
         return self._stopping.is_set()
 
     def wait(self) -> bool:
-        """Sleep briefly. Return False if the process is stopping."""
+        """Sleep briefly while another handler holds an ordering key. Return False if the process is stopping."""
         return not self._stopping.wait(KEY_CHECK_SECONDS)
 
     @contextlib.contextmanager
@@ -291,7 +313,7 @@ class GroupRunner:
 
     @contextlib.contextmanager
     def awaited(self, held: Range | Alone, timeout: float | None) -> Iterator[None]:
-        """End the process if the enclosed async handler call runs past its hard limit."""
+        """End the process if the enclosed async handler call times out and still has not stopped by its hard time limit."""
         try:
             with self._watch.awaiting(held, timeout, self._on_deadline_set):
                 yield

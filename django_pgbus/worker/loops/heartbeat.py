@@ -28,9 +28,9 @@ class HeartbeatLoop(ConnectedLoop):
     """
     Each heartbeat renews all job leases in one statement and updates the worker row in another.
 
-    A job whose lease has not been confirmed for one lease period is treated as superseded, because a process that cannot
-    reach the database cannot know whether another worker has claimed it. The period is measured on the monotonic clock,
-    from just before the last successful renewal was sent.
+    A job whose lease has not been renewed for one lease period is treated as superseded (lost to another worker), because a
+    process that cannot reach the database cannot know whether another worker has claimed it. The period is measured on the
+    monotonic clock, from just before the last successful renewal was sent.
     """
 
     part = "heart"
@@ -54,7 +54,8 @@ class HeartbeatLoop(ConnectedLoop):
         on_schedules_seen: Callable[[bool], None] = lambda has_schedules: None,
         streams: str = "",
     ) -> None:
-        # This thread expires unconfirmed leases, so it must not hang on a host that does not respond.
+        # Use short network timeouts. This thread must notice when leases could not be renewed, so it must not hang on a
+        # database host that does not respond.
         patience = max(1.0, min(PATIENCE, plan.beat / 2))
         super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), patience=patience)
         self._plan = plan
@@ -96,12 +97,14 @@ class HeartbeatLoop(ConnectedLoop):
         self._last_heartbeat_at = time.monotonic()
         self.alive = True
         self._on_heartbeat(True)
-        if self.is_dispatcher and not was_dispatcher:  # After setting `alive`, which the dispatcher requires.
+        # Wake the loop that runs the maintenance sweeps if this process has just become the leader. This must follow
+        # setting `alive`, which that loop checks.
+        if self.is_dispatcher and not was_dispatcher:
             self._on_elected()
         return began + self._plan.beat - time.monotonic()
 
     def on_error(self, error: BaseException) -> float:
-        """Expire the leases that have been unconfirmed for too long, and retry soon."""
+        """Mark the leases that have not been renewed for a whole lease period as lost, and retry soon."""
         self.alive = False
         self._expire_unconfirmed()
         self._on_heartbeat(False)
@@ -109,7 +112,7 @@ class HeartbeatLoop(ConnectedLoop):
 
     def check(self) -> float:
         """
-        Expire the leases that have been unconfirmed for too long, and return the seconds until the next check.
+        Mark the leases that were not renewed in time as lost, and return the seconds until the next check.
 
         The deadline thread calls this, because the heartbeat thread can hang: a pooler that has lost its server accepts a
         statement and never replies, and no timeout ends that wait.
@@ -117,12 +120,13 @@ class HeartbeatLoop(ConnectedLoop):
         if self.alive and time.monotonic() - self._last_heartbeat_at > self._plan.lease:
             self.alive = False
             self._on_unresponsive()
-            self.wake()  # If the reply has just arrived, the next heartbeat sets `alive` again.
+            # Wake the heartbeat thread. If it has only just recovered, its next heartbeat sets `alive` again.
+            self.wake()
         self._expire_unconfirmed()
         return self._plan.beat / 10
 
     def leave(self) -> None:
-        """Delete this process's worker row and release its leadership. Call this in the heartbeat thread."""
+        """Delete this process's worker row and give up leading the maintenance sweeps. Call this in the heartbeat thread."""
         if self._connection is None:
             return
         try:
@@ -153,6 +157,7 @@ class HeartbeatLoop(ConnectedLoop):
             self.disconnect()
 
     def _write_heartbeat(self) -> None:
+        """Update the worker row, and try to become the leader of the maintenance sweeps if no process is."""
         row = sql.BEAT.row(
             id=self._worker,
             supervisor=self._supervisor,

@@ -11,7 +11,7 @@ from django_pgbus.postgres.listen import Listener as Session
 from django_pgbus.worker.loops.base import Loop
 from django_pgbus.worker.shutdown import Demands
 
-SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # seconds
+SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # between test notifications that the listener sends to itself
 MAX_WAIT_SECONDS: Final = 3600.0
 
 
@@ -29,7 +29,8 @@ class ListenLoop(Loop):
         self._session = Session()
         self._on_notifications = on_notifications
         self._on_connected = on_connected
-        self._interrupt = Demands()  # only used to interrupt the wait; it installs no signal handlers
+        # Lets stop() interrupt the wait for notifications. This instance installs no signal handlers.
+        self._interrupt = Demands()
         self._next_test = 0.0
         self.is_receiving: bool | None = None
 
@@ -44,7 +45,9 @@ class ListenLoop(Loop):
         if now >= self._next_test:
             self._self_test()
             self._next_test = now + SELF_TEST_INTERVAL_SECONDS
-            return 0.0  # End the step, so that a recovery is reported now and not with the next notification.
+            # End the step before waiting. A reconnect is reported when a step ends, and would otherwise go unreported until
+            # the next notification.
+            return 0.0
         messages = self._session.wait(
             min(MAX_WAIT_SECONDS, self._next_test - time.monotonic()), self._interrupt.fileno()
         )

@@ -1,4 +1,4 @@
-"""The loop that fires schedules. It has its own thread and connection, so a slow sweep delays no slot."""
+"""The loop that enqueues scheduled jobs. It has its own thread and connection, so slow maintenance does not delay them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SYNC_RETRY_SECONDS: Final = 0.5
 
 class Scheduler(ConnectedLoop):
     """
-    Sleeps until the next slot, or for one poll interval at most, and fires what is due.
+    Sleeps until a schedule is due, or for one poll interval at most, and enqueues the jobs of the due schedules.
 
     Every worker process runs one, but it connects only while the project has schedules. With `--burst` it fires what is due
     at its start and then stops.
@@ -37,30 +37,31 @@ class Scheduler(ConnectedLoop):
         self._plan = plan
         self._version = CodeVersion(schedules_in_code, lease_seconds=plan.lease)
         self._firer = Firer(self._version.fingerprint)
-        self._table_has_rows: bool | None = None  # unknown until the first heartbeat
-        self._notified = False  # since the last heartbeat
+        self._table_has_rows: bool | None = None  # whether any schedule exists; None until the first heartbeat
+        self._notified = False  # a schedule change was notified since the last heartbeat
         self._next_sync = 0.0
         self._has_connected = False
         self._may_roll_back_at = 0.0
         self._burst_began: datetime | None = None
         self._finished = False
-        self.burst_done_at: float | None = None  # by the monotonic clock
+        self.burst_done_at: float | None = None  # monotonic time at which `--burst` finished enqueuing scheduled jobs
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
         """Record whether any schedule exists. Each heartbeat reports that, from its own thread."""
-        # A heartbeat that began before the first schedule was committed must not undo its notification.
+        # A notification overrides `has_rows=False`: the heartbeat may have read the table just before the first schedule
+        # was committed.
         has_rows, self._notified = has_rows or self._notified, False
         before, self._table_has_rows = self._table_has_rows, has_rows
         if has_rows != before:
             self.wake()
 
     def schedules_changed(self) -> None:
-        """Look up the next slot again."""
+        """Wake the loop to look up the next run time again, because a schedule was created or changed."""
         self._notified = self._table_has_rows = True
         self.wake()
 
     def drain(self) -> None:
-        """Stop firing, because this process is shutting down."""
+        """Stop enqueuing scheduled jobs, because this process is shutting down."""
         self._finished = True
         self.wake()
 
@@ -75,14 +76,16 @@ class Scheduler(ConnectedLoop):
         return MAX_WAIT_SECONDS
 
     def connected(self) -> None:
-        """Prefer indexes whatever the statistics say, and renew the code version first."""
+        """Make the planner prefer indexes, and have the next step write this code's schedules before it enqueues any."""
         IN_INDEX_ORDER.hold()
-        if self._has_connected:  # Newer workers get one lease to reconnect too.
+        # After a reconnect, wait one lease period before overwriting schedules that newer code wrote. Its workers may still
+        # be reconnecting too.
+        if self._has_connected:
             self._may_roll_back_at = time.monotonic() + self._plan.lease
         self._has_connected, self._next_sync = True, 0.0
 
     def work(self) -> float:
-        """Fire one batch if something is due. Return the seconds until the next step."""
+        """Enqueue the jobs of one batch of due schedules, if any. Return the seconds until the next step."""
         self._sync_if_due()
         now, due_at = self._firer.next_due()
         if self._plan.burst:
@@ -99,7 +102,7 @@ class Scheduler(ConnectedLoop):
         return min(wait, self._next_sync - time.monotonic())
 
     def _sync_if_due(self) -> None:
-        """Renew the code version once per heartbeat interval."""
+        """Once per heartbeat interval, record that this code's @recurring schedules are in use and update their rows."""
         if (now := time.monotonic()) >= self._next_sync:
             complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)
             self._next_sync = time.monotonic() + (self._plan.beat if complete else SYNC_RETRY_SECONDS)
@@ -118,7 +121,8 @@ class Scheduler(ConnectedLoop):
         try:
             return bool(self._firer.fire(now).schedules)
         finally:
-            # A key function or a signal receiver may have used another database in this thread.
+            # Close stale connections to other databases, which a key function or a signal receiver may have opened in this
+            # thread.
             for connection in connections.all(initialized_only=True):
                 if connection.alias != database():
                     connection.close_if_unusable_or_obsolete()

@@ -1,4 +1,4 @@
-"""Claim stream ranges and retry entries for a consumer group, or route its entries into queues."""
+"""Claim new stream entries and due retries for a consumer group, or enqueue them as jobs if the group has `route_to`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from django_pgbus.worker.loops.stream_state import StreamState
 
 
 class StreamClaimer:
-    """The claiming half of the stream loop. It runs in that loop's thread and uses its connection."""
+    """Claims stream entries for the stream loop. It runs in that loop's thread and uses its connection."""
 
     def __init__(self, shared: StreamState) -> None:
         self._shared = shared
@@ -29,7 +29,7 @@ class StreamClaimer:
             return self._route_claimed(runner) or self._route(runner)
         ranges_are_next = runner.claimed_retries_last and (runner.may_have_work or runner.has_expired_range)
         if runner.capacity and runner.due_at <= time.monotonic() and not ranges_are_next:
-            # Retry entries alternate with ranges, so that entries which keep failing cannot starve new ones.
+            # Alternate between retries and new entries, so that entries which keep failing cannot starve new ones.
             runner.claimed_retries_last = self._claim_retries(runner)
             found |= runner.claimed_retries_last
         if runner.capacity and runner.has_expired_range:
@@ -41,6 +41,12 @@ class StreamClaimer:
         return found
 
     def _claim_range(self, runner: GroupRunner) -> bool:
+        """
+        Claim the next range of consecutive entries and queue it for the handler. Return whether the group's position moved.
+
+        Without ordering keys, the same statement commits the previously handled range. With them, the claim's transaction
+        also reserves the keys of the new entries.
+        """
         assert runner.group is not None
         done = runner.done[0] if runner.done and runner.consumer.key is None else None
         in_doubt = done is not None and done.in_doubt
@@ -92,7 +98,7 @@ class StreamClaimer:
         )
 
     def find_lost_claim(self, runner: GroupRunner) -> None:
-        """Recover the range of a claim whose reply was lost with the connection."""
+        """If the connection was lost during a claim that did commit, queue its entries for the handler."""
         if runner.pending_token is None or runner.group is None:
             return
         found = leases.find(runner.group, runner.pending_token)
@@ -101,7 +107,7 @@ class StreamClaimer:
             self._shared.resume(runner, found, time.monotonic() - self._shared.plan.lease / 2)
 
     def _reclaim(self, runner: GroupRunner) -> bool:
-        """Take over a range whose lease has expired."""
+        """Take over a range of stream entries whose lease has expired. Return whether there was one."""
         assert runner.group is not None
         runner.pending_token = token = groups.new_token()
         sent = time.monotonic()
@@ -113,7 +119,7 @@ class StreamClaimer:
             signals.range_reclaimed.send_robust(
                 sender=self._shared.sender, **self._shared.signal_args(runner, found), reclaims=found.reclaims
             )
-        runner.has_expired_range = True  # There may be more.
+        runner.has_expired_range = True  # More leases may have expired, so look again.
         self._shared.resume(runner, found, sent)
         return True
 
@@ -130,7 +136,7 @@ class StreamClaimer:
         return bool(found)
 
     def _route_claimed(self, runner: GroupRunner) -> bool:
-        """Route the ranges and retry entries left over from before the group was changed to route into queues."""
+        """Enqueue as jobs the entries that were claimed or awaiting a retry before the group was given `route_to`."""
         now = time.monotonic()
         is_due = runner.due_at <= now
         if not (runner.has_expired_range or is_due):
@@ -149,7 +155,7 @@ class StreamClaimer:
         return found
 
     def _route(self, runner: GroupRunner) -> bool:
-        """Route new entries into queues. Return whether there may be more."""
+        """Enqueue new stream entries as jobs, for a group with `route_to`. Return whether there may be more."""
         if not runner.may_have_work:
             return False
         assert runner.group is not None

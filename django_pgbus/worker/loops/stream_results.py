@@ -15,13 +15,13 @@ from django_pgbus.worker.loops.stream_state import StreamState
 
 
 class ResultWriter:
-    """The committing half of the stream loop. It runs in that loop's thread and uses its connection."""
+    """Stores the results of stream handlers. It runs in the stream loop's thread and uses that loop's connection."""
 
     def __init__(self, shared: StreamState) -> None:
         self._shared = shared
 
     def write(self, runner: GroupRunner, ended: WorkResult) -> None:
-        """Commit or release what a handler has finished with, and send the signals for it."""
+        """Mark the entries that a handler finished as done, release those it did not reach, and send the signals."""
         lease, handled = ended.item.lease, ended.handled
         runner.on_result()
         if isinstance(lease, Alone):
@@ -31,8 +31,9 @@ class ResultWriter:
             runner.drop(lease)
             return
         if handled.unknown:
-            # The reply to the COMMIT was lost. If the lease still exists, the range was not committed and is handled
-            # again. That counts as a reclaim, because the handler itself may be breaking the connection every time.
+            # The reply to the COMMIT was lost. If the lease still exists, the commit did not happen and the entries are
+            # handled again. That counts like a takeover after a crash, because the handler itself may be breaking the
+            # connection every time.
             runner.drop(lease)
             if (found := leases.begin_again(lease.group, lease.token)) is not None:
                 self._shared.resume(runner, found, lease.confirmed_at)
@@ -49,7 +50,8 @@ class ResultWriter:
             stored = leases.settle(lease, partial(leases.commit, lease.token, handled.failures), dead=dead)
             self._shared.release(runner, lease, ended=stored)
         else:
-            if lease not in runner.done:  # This step is repeated if the connection is lost below.
+            # Avoid adding the lease twice: write() is called again for this result if the connection is lost below.
+            if lease not in runner.done:
                 runner.done.append(lease)
             while len(runner.done) > 1:
                 self.commit_done(runner)
@@ -58,12 +60,13 @@ class ResultWriter:
     def _write_retry(
         self, runner: GroupRunner, lease: Alone, handled: handling.Handled | RetryOutcome | None, seconds: float
     ) -> None:
-        """Report the outcome of a retry entry or a key's backlog. The handler thread has already stored it."""
+        """Report the outcome of a retried entry, or of those waiting behind it. The handler thread has stored it."""
         if isinstance(handled, handling.Handled):
             lost, unknown = handled.lost, handled.unknown
         else:
             lost, unknown = handled == RetryOutcome.LOST, handled == RetryOutcome.UNKNOWN
-        if lost or unknown:  # Release the remainder now instead of waiting for its lease to expire.
+        # Release the entries that were not handled now, instead of waiting for their lease to expire.
+        if lost or unknown:
             retry_entries.release(lease)
         self._shared.release(runner, lease, ended=not lost)
         if lease.key is not None:
@@ -98,7 +101,7 @@ class ResultWriter:
             runner.on_entries_failed()
 
     def commit_done(self, runner: GroupRunner) -> bool:
-        """Commit the handled ranges now, without waiting for the next claim to do it."""
+        """Mark the handled ranges of entries as done now, without waiting for the next claim to do it."""
         while runner.done:
             lease = runner.done[0]
             ended = leases.settle(lease, partial(leases.commit, lease.token))

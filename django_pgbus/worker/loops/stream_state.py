@@ -15,7 +15,8 @@ from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 
-PROGRESS_WRITE_SECONDS: Final = 1.0  # between writes of the position up to which a group is done
+# Seconds between writes of each consumer group's progress: the position up to which all entries are handled.
+PROGRESS_WRITE_SECONDS: Final = 1.0
 
 
 @dataclass(slots=True, eq=False)
@@ -25,10 +26,11 @@ class StreamState:
     plan: ProcessPlan
     worker: uuid.UUID
     sender: type  # the sender of the stream signals
-    on_progress: Callable[[], None]  # called after a result was written or entries were routed
+    on_progress: Callable[[], None]  # called after a handler's result was written or entries were enqueued as jobs
     idle: bool
     system: str = ""  # the identifier of the PostgreSQL cluster
-    next_probe: float = 0.0  # monotonic time; 0 requests a probe in the next round
+    # Monotonic time of the next probe (the status query for all groups). 0 requests one in the next round.
+    next_probe: float = 0.0
     next_progress_write: float = float("inf")
     failed: int = 0  # number of failed entries
 
@@ -37,11 +39,11 @@ class StreamState:
         self.next_progress_write = min(self.next_progress_write, now + PROGRESS_WRITE_SECONDS)
 
     def start_lease(self, lease: Lease, sent: float) -> None:
-        """Count the lease from the time its claim was sent."""
+        """Record that the lease period began at `sent`, the monotonic time at which its claim was sent."""
         lease.confirmed_at, lease.lasts = sent, self.plan.lease
 
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
-        """Queue a range that was claimed before. If it keeps crashing workers, split it into retry entries instead."""
+        """Queue a range of entries that was claimed before. If it keeps crashing workers, retry its entries one by one."""
         self.start_lease(found, confirmed_at)
         known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
         if found.reclaims >= TAKEN_APART_AFTER:
@@ -54,7 +56,7 @@ class StreamState:
         self.idle = False
 
     def release(self, runner: GroupRunner, lease: Range | Alone, *, ended: bool) -> None:
-        """Stop tracking a lease. If it was lost instead of ended, send `range_lost`."""
+        """Stop tracking a lease. `ended=False` means that it was lost before the commit, and sends `range_lost`."""
         runner.drop(lease)
         if not ended:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))
@@ -62,6 +64,6 @@ class StreamState:
 
     @staticmethod
     def signal_args(runner: GroupRunner, lease: Lease) -> dict[str, Any]:
-        """Return the arguments that identify a range in the range signals."""
+        """Return the stream, group and positions of a lease, as arguments for the `range_*` signals."""
         low, high = lease.span
         return {"stream": runner.consumer.stream, "group": runner.consumer.group, "low": low, "high": high}

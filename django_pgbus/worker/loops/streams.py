@@ -1,5 +1,5 @@
 """
-The loop that claims stream ranges for this process, in one thread and on one connection.
+The loop that claims ranges (batches of consecutive stream entries) for this process, in one thread on one connection.
 
 Each round writes the handlers' results, probes the streams if a probe is due, and claims for every consumer group with
 free capacity. A probe is one read-only statement for all groups. The next range is claimed while the current one is being
@@ -32,22 +32,25 @@ from django_pgbus.worker.loops.stream_claims import StreamClaimer
 from django_pgbus.worker.loops.stream_results import ResultWriter
 from django_pgbus.worker.loops.stream_state import StreamState
 
-# Producers suppress notifications that closely follow one another, so keep probing this long after each one.
+# How long to keep checking for new entries after a notification. Producers suppress notifications that closely follow one
+# another.
 FAST_POLL_SECONDS: Final = 0.055
 FAST_POLL_PAUSE_SECONDS: Final = 0.015
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.004
-# Idle probes are this many poll intervals apart, which keeps a streams-only process within 1.5 statements a second.
+# While idle, check for new entries once per this many poll intervals. That keeps a process that only consumes streams
+# within 1.5 statements a second.
 IDLE_POLL_FACTOR: Final = 1.25
 LOG_CHECK_SECONDS: Final = 60.0  # between checks of the log tables' configuration
 DECLARE_RETRY_SECONDS: Final = 15.0
-MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # for a consumer group whose statements keep failing
+MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # the longest wait for a consumer group whose statements keep failing
 
-# A server crash can lose recent claims and commits of ranges. Those ranges are handled again, as after a worker crash.
+# Commit without waiting for the WAL flush. A PostgreSQL crash can then lose the latest claims and completions, and those
+# entries are handled again, as after a worker crash.
 ASYNC_COMMIT = SessionSettings(sql="SELECT set_config('synchronous_commit', 'off', false)")
 
 
 class StreamLoop(ConnectedLoop):
-    """Claims ranges and retry entries, passes them to the group runners and writes the results."""
+    """Claims new stream entries and due retries, passes them to each group's handler thread and writes the results."""
 
     part = "follower"
 
@@ -75,19 +78,20 @@ class StreamLoop(ConnectedLoop):
         self._declare_at = 0.0
         self._draining = False
         self.drained = not consumers
-        self.empty_at = 0.0 if consumers else float("inf")  # start of the last probe that found nothing
+        # Monotonic start time of the last check that found no entries to handle.
+        self.empty_at = 0.0 if consumers else float("inf")
         self.may_claim = True
 
     # --- called from other threads ----------------------------------------------------------------------
 
     def on_notifications(self, streams: list[int]) -> None:
         """Record that entries were appended to the streams with these ids."""
-        if self._runners and not self._draining:  # Otherwise they would pile up unread.
+        if self._runners and not self._draining:  # A loop that is not claiming would never read them.
             self._notifications.extend(streams)
             self.wake()
 
     def catch_up(self) -> None:
-        """Probe all groups once, because notifications may have been missed."""
+        """Check all consumer groups for new entries now, because notifications may have been missed."""
         self._shared.next_probe = 0.0
         self.wake()
 
@@ -100,7 +104,7 @@ class StreamLoop(ConnectedLoop):
 
     @property
     def idle(self) -> bool:
-        """Return whether the last probe found no work, and nothing has been claimed since."""
+        """Return whether the last check of the streams found no work, and nothing has been claimed since."""
         return self._shared.idle
 
     @property
@@ -125,13 +129,13 @@ class StreamLoop(ConnectedLoop):
             return
         sent = time.monotonic()
         holds = {lease: lease.holds for lease in held}
-        gone = leases.renew([one for ones in holds.values() for one in ones], self._shared.plan.lease)
+        lost = leases.renew([one for ones in holds.values() for one in ones], self._shared.plan.lease)
         for lease in held:
-            if not gone.isdisjoint(holds[lease]):
+            if not lost.isdisjoint(holds[lease]):
                 lease.superseded = True
             else:
                 lease.confirmed_at = sent
-        if gone:
+        if lost:
             self._on_lease_lost()
 
     def expire_unconfirmed(self) -> None:
@@ -147,8 +151,9 @@ class StreamLoop(ConnectedLoop):
     # --- the loop's own thread --------------------------------------------------------------------------
 
     def connected(self) -> None:
-        """Pin the query plans and discard earlier observations, which are valid only for the server they came from."""
-        server = sql.SERVER.row().server  # Read first, so that the next probe detects a failover during the checks.
+        """Apply the session settings and discard the cached stream positions, which a restart or failover can invalidate."""
+        # Identify the server first, so that a failover during the checks below is detected by the next `_probe()`.
+        server = sql.SERVER.row().server
         self._shared.system = check_session()
         PIN_PLANS.hold()
         ASYNC_COMMIT.hold()
@@ -162,11 +167,12 @@ class StreamLoop(ConnectedLoop):
             runner.backoff_until = 0.0
         if self._declare_at < float("inf"):  # The connection was lost before all groups were found.
             self._declare_at = 0.0
-        # A killed worker may have committed ranges without recording the group's progress.
+        # Run all periodic steps at once. That includes writing each group's progress, because a killed worker may have
+        # finished entries without recording it.
         self._shared.next_probe = self._next_check = self._shared.next_progress_write = 0.0
 
     def _forget_server(self) -> None:
-        """Look up the groups again, and stop the handlers whose leases did not reach the new server."""
+        """After a failover, look up the groups again and stop the handlers whose leases the new server does not have."""
         logs.forget()
         self._declare_at = 0.0
         for runner in self._runners:
@@ -236,7 +242,9 @@ class StreamLoop(ConnectedLoop):
         return False
 
     def _advance(self, runner: GroupRunner) -> bool:
-        if runner.failures:  # The claim may be the failing statement, so commit finished ranges without it.
+        # After an error, mark the handled entries as done separately. The next claim would normally do that, but it may be
+        # the statement that fails.
+        if runner.failures:
             self._results.commit_done(runner)
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
         claimed = claims and self._claimer.claim(runner)
@@ -253,7 +261,7 @@ class StreamLoop(ConnectedLoop):
             if now < runner.backoff_until:
                 waits.append(runner.backoff_until - now)
                 continue
-            # The last probe must start after the fast-poll window has ended.
+            # After a notification, keep checking for entries until one check has started after `fast_poll_until`.
             if runner.capacity and self._probed_at < runner.fast_poll_until:
                 waits.append(FAST_POLL_PAUSE_SECONDS)
             if runner.capacity:
@@ -261,7 +269,7 @@ class StreamLoop(ConnectedLoop):
             if self.may_claim and runner.capacity and runner.group is not None:
                 waits.append(runner.due_at - now)
         wait = max(0.0, min(waits))
-        # Whatever ends the wait, the next round starts with a probe.
+        # Make sure that `_probe()` is due when this wait ends, whichever of the timers above is the shortest.
         self._shared.next_probe = min(self._shared.next_probe, now + wait)
         return wait
 
@@ -284,7 +292,7 @@ class StreamLoop(ConnectedLoop):
             self._declare_at = float("inf")
 
     def _check_logs(self) -> None:
-        """Halt the groups whose log is misconfigured in a way that could make them skip entries."""
+        """Halt the consumer groups whose stream table is misconfigured in a way that could make them skip entries."""
         if time.monotonic() < self._next_check:
             return
         self._next_check = time.monotonic() + LOG_CHECK_SECONDS
@@ -338,7 +346,8 @@ class StreamLoop(ConnectedLoop):
         )
 
     def _apply_probe(self, runner: GroupRunner, row: Any, now: float) -> bool:
-        if runner.epoch != row.epoch:  # The log was recreated or repaired.
+        # The stream's table was recreated or repaired, so the cached positions are invalid.
+        if runner.epoch != row.epoch:
             runner.epoch = row.epoch
             runner.fence.forget()
         runner.paused = row.paused
@@ -355,7 +364,7 @@ class StreamLoop(ConnectedLoop):
     # --- progress and shutdown --------------------------------------------------------------------------
 
     def _roll_forward(self) -> None:
-        """Record the position up to which each group is done, if that write is due."""
+        """Store the position up to which each consumer group has handled all entries, if that write is due."""
         if time.monotonic() >= self._shared.next_progress_write:
             self._shared.next_progress_write = float("inf")
             groups.roll_forward([runner.group.id for runner in self._runners if runner.group is not None])

@@ -14,20 +14,20 @@ from django_pgbus.queues.message import Delivery
 
 
 class SuspectGate:
-    """Decides when the fetch loop may claim the next suspect."""
+    """Decides when the fetch loop may claim the next suspect (a job that was running when its process crashed)."""
 
     def __init__(self, held: Held, lease_seconds: float) -> None:
-        self.waiting = False  # suspects may be ready in the queues
+        self.waiting = False  # True if jobs that were running during a crash may be waiting in the queues
         self._held = held
         self._lease_seconds = lease_seconds
         self._current: Delivery | None = None
 
     def may_claim(self) -> bool:
-        """Return whether a suspect may be ready, and the previous one has either ended or run for a whole lease."""
+        """Return whether to claim a suspect: one may be queued, and the previous one has ended or run for a lease period."""
         return self.waiting and not self._is_occupied()
 
     def on_claimed(self, suspect: Delivery) -> None:
-        """Record the suspect that the next one has to wait for."""
+        """Record that a suspect (a job that was running during a crash) was claimed. The next one has to wait for it."""
         self._current = suspect
 
     def _is_occupied(self) -> bool:

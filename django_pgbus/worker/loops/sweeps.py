@@ -1,4 +1,4 @@
-"""The list of maintenance sweeps that the dispatcher runs."""
+"""The list of sweeps (periodic maintenance tasks), which one elected worker process runs."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Sweep(NamedTuple):
     name: str  # appears in logs and in the sweep signals
     interval: float  # seconds
     function: Callable[[], int]
-    batch: int = 0  # after this many rows the sweep runs again at once; 0 means never
+    batch: int = 0  # if a run processes this many rows, the sweep runs again at once; 0 disables that
     needs: str | None = None  # a column of `sql.IN_USE`; the sweep is skipped while that feature is unused
 
 
@@ -39,7 +39,8 @@ SWEEPS: Final = (
     Sweep("free slots of jobs that are nowhere", 60, tasks.SlotReaper().reap, needs="slots"),
     Sweep("free keys of jobs that are nowhere", 60, tasks.KeyReaper().reap, needs="keys"),
     Sweep("free keys of batches that are nowhere", 60, tasks.free_batch_keys, tasks.KEYS, needs="keys"),
-    # Half a batch counts as full, because some of the semaphores found are locked or back in use.
+    # This sweep runs again at once after only half a batch, because it skips the semaphores that are locked or back in use
+    # and so may not delete a full batch.
     Sweep("forget unused semaphores", 300, tasks.SemaphoreForgetter().forget, concurrency.BATCH // 2),
     Sweep("forget unused levels", 3600, sweeps.forget_levels, sweeps.BATCH),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.BATCH),

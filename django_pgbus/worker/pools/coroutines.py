@@ -21,9 +21,10 @@ from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception
 from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, tidy
 
-TIDY_EVERY: Final = 1.0  # between connection cleanups while the pool is never idle
+TIDY_EVERY: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
 
-# All pools of a process share asgiref's sync thread and its database connections.
+# All coroutine pools of this process. They share asgiref's sync thread, so a pool that cleans up that thread's database
+# connections must know whether another pool is using them.
 _pools: Final[WeakSet[CoroutinePool]] = WeakSet()
 
 
@@ -53,11 +54,14 @@ class CoroutinePool:
         self._lock = threading.Lock()
         self._tasks: dict[Delivery, asyncio.Task[None]] = {}
         self._scopes: dict[Delivery, Scope] = {}
-        self._contexts: deque[JobContext] = deque()  # unused contexts; concurrent jobs must not share a cache client
+        # Contexts (with their cache clients) for reuse. Each running job takes one, because jobs must not share a cache
+        # client.
+        self._contexts: deque[JobContext] = deque()
         self._stopped = False
         self.pending = 0
         self._cleaned_at = 0.0
-        self._connections: Sequence[Any] = ()  # those of asgiref's thread, which runs the sync calls of async code
+        # The database connections of asgiref's thread, which runs the sync calls of async code.
+        self._connections: Sequence[Any] = ()
         _pools.add(self)
 
     def put(self, delivery: Delivery, prepared: Any) -> None:
@@ -88,7 +92,8 @@ class CoroutinePool:
 
     def _cancel(self, delivery: Delivery) -> None:
         if (task := self._tasks.get(delivery)) and self._loop is not None:
-            # Deferred, because a task cancelled before its first step never runs and would report no outcome.
+            # Cancel in the event loop's next iteration. A task cancelled before its first step would never run, and so
+            # would report no outcome.
             self._loop.call_soon(self._interrupt, task, self._scopes[delivery])
 
     @staticmethod
@@ -127,7 +132,8 @@ class CoroutinePool:
             except (SystemExit, KeyboardInterrupt) as error:
                 announce("event loop of the async jobs", error)
                 with contextlib.suppress(Exception):
-                    tidy(idle=True)  # A signal receiver may have used the database in this thread.
+                    # Clean up database connections, which a receiver of the error signal may have opened in this thread.
+                    tidy(idle=True)
 
     def stop(self) -> None:
         """Stop the event loop's thread without cancelling the running jobs. Thread-safe."""

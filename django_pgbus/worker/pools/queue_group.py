@@ -15,9 +15,11 @@ from django_pgbus.worker.ipc.scoreboard import COROUTINES_PER_THREAD, MAX_BUFFER
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
 
-BUFFER_SECONDS: Final = 0.1  # how much claimed work may wait in the buffer, per thread
+# Jobs are claimed ahead and wait in a buffer. It holds about this many seconds of work per thread.
+BUFFER_SECONDS: Final = 0.1
 BUFFER_STALE_SECONDS: Final = 0.25  # buffered jobs are requeued if none has started for this long
-SHORT_JOB_SECONDS: Final = 0.0005  # a shorter job costs less than waking a thread for it
+# Jobs count as short below this average run time, because waking a thread for one costs more than running it.
+SHORT_JOB_SECONDS: Final = 0.0005
 AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average of run times
 
 
@@ -35,7 +37,7 @@ class QueueGroup:
         board: Board | None = None,
         first: int = 0,
     ) -> None:
-        """`first` is the index of this group's first cell on the scoreboard."""
+        """`first` is the index of this group's first cell in `board`, the shared array of running jobs' ids."""
         board = board or Board.private([spec.threads])
         self.spec = spec
         self._ranks: list[list[Level]] = []
@@ -45,7 +47,8 @@ class QueueGroup:
         self._on_outcome = on_outcome
         self._on_started = on_started
         self._on_capacity = on_capacity
-        self._average_seconds = 0.0  # run time; nothing is buffered until one run has been measured
+        # Moving average of the jobs' run time. No job is claimed ahead until one run has been measured.
+        self._average_seconds = 0.0
         self._measured = False
         self.threads = ThreadPool(
             spec.threads, self._run, name, board.writer(first, spec.threads), self._notify_if_capacity
@@ -63,7 +66,7 @@ class QueueGroup:
         self._backoff_until = 0.0
 
     def set_levels(self, levels: dict[Level, bool]) -> None:
-        """Select and rank the levels that this group serves. `levels` maps each level to whether its queue is paused."""
+        """Select and order the levels (queue and priority) to claim from. `levels` maps each to whether it is paused."""
         ranks = {q: p for q in {level.queue for level in levels} if (p := self.spec.rank(q)) is not None}
         served = sorted(
             (level for level, paused in levels.items() if not paused and level.queue in ranks),
@@ -78,7 +81,11 @@ class QueueGroup:
         ]
 
     def levels(self) -> list[Level]:
-        """Return the levels to claim from, in order. Queues with the same pattern and priority take turns at being first."""
+        """
+        Return the levels (queue and priority) to claim from, in order.
+
+        Queues with the same `--queues` pattern and priority take turns at being first.
+        """
         self._turn += 1
         return [level for rank in self._ranks for level in _rotated(rank, self._turn)]
 
@@ -140,7 +147,8 @@ class QueueGroup:
         if self.threads.taken != taken or not self.threads.buffered:
             self._taken_at = (self.threads.taken, now)
             return []
-        # Count from the last refill too. Otherwise new jobs would be requeued and reclaimed in a tight loop.
+        # Measure the wait from the last job start or the last refill of the buffer, whichever is later. Otherwise newly
+        # claimed jobs would be requeued and reclaimed in a tight loop.
         if now - max(since, self._filled_at) < BUFFER_STALE_SECONDS:
             return []
         self._average_seconds = max(self._average_seconds, now - since)
@@ -166,7 +174,8 @@ class QueueGroup:
     async def _arun(self, run: Run) -> None:
         try:
             outcome = await self._executor.arun(run)
-        except BaseException as error:  # A job without an outcome would have its lease renewed forever.
+        except BaseException as error:
+            # Turn any error into an outcome. A job without one would have its lease renewed forever.
             outcome = self._executor.without_outcome(run, error)
         self._ended(outcome)
 
@@ -180,7 +189,9 @@ class QueueGroup:
         if prepared.runnable.is_async:
             try:
                 self.coroutines.put(delivery, prepared)
-            except Exception as error:  # Without an outcome, this job and the rest of its claim would be held forever.
+            except Exception as error:
+                # The event loop could not be started. Reschedule the job: if the error escaped, this job and the others
+                # claimed with it would be held forever.
                 # Stop claiming for a while. Otherwise this process would reschedule jobs that other workers could run.
                 self._backoff_until = time.monotonic() + NOT_NOW
                 self._ended(self._executor.not_now(prepared, "start of the event loop", error))
@@ -194,7 +205,9 @@ class QueueGroup:
         outcome.delivery.ended = True
         self._on_outcome(outcome)
         if outcome.delivery.level.suspect:
-            self._on_capacity()  # The next suspect may start.
+            # This job was a suspect (it was running during an earlier crash). They run one at a time, so the next may now
+            # be claimed.
+            self._on_capacity()
         self._notify_if_capacity()
 
     def _notify_if_capacity(self) -> None:

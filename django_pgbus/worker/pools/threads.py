@@ -60,8 +60,8 @@ class ThreadPool:
         try:
             with self._lock:
                 awake = self._threads - self._idle
-                wanted = 1 - awake if short_jobs else len(self._buffer)
-                for _ in range(min(wanted, self.size - awake)):
+                to_wake = 1 - awake if short_jobs else len(self._buffer)
+                for _ in range(min(to_wake, self.size - awake)):
                     self._wake_one()
         except RuntimeError as error:
             self._report_start_failure(error)
@@ -117,6 +117,7 @@ class ThreadPool:
             announce("start of a thread", error)
 
     def _work(self, number: int) -> None:
+        """Run buffered jobs in this thread. When the buffer is empty, clean up the connections and sleep until woken."""
         take, run, set_running = self._buffer.popleft, self._run, self._set_running
         job_context = adopt_thread()
         while True:
@@ -147,6 +148,7 @@ class ThreadPool:
 def _clean_up(*, idle: bool) -> None:
     try:
         tidy(idle=idle)
-    # Otherwise the thread would exit while counted as busy, and its job would be held forever.
+    # Report a failed cleanup instead of raising. Otherwise the thread would exit while counted as busy, and its job would
+    # be held forever.
     except Exception as error:
         announce("tidying of connections", error)
