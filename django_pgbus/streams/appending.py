@@ -23,7 +23,7 @@ from django_pgbus.streams.logs import Log
 T = TypeVar("T")
 
 MAX_ATTEMPTS: Final = 5
-# Larger appends use COPY instead of INSERT.
+# The most entries that one append writes with INSERT. Larger appends use COPY.
 MAX_INSERT_ENTRIES: Final = 1000
 NO_TABLE: Final = "42P01"
 CHECK_VIOLATION: Final = "23514"
@@ -56,6 +56,7 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
 
 
 def _insert_with_retries(stream: str, entries: int, insert: Callable[[Log], T]) -> T:
+    """Call `insert`. If a partition is missing or the cached table id is stale, fix that and try again."""
     for attempt in range(1, MAX_ATTEMPTS + 1):
         log = logs.find(stream)
         if entries > log.partition_size:
@@ -86,14 +87,18 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[Log], T]) 
 
 
 def _is_missing_partition(error: DatabaseError) -> bool:
-    """Return whether the insert failed for lack of a partition. Unlike other check violations, that names no constraint."""
+    """
+    Return whether the insert failed for lack of a partition.
+
+    PostgreSQL reports this as a check violation without a constraint name.
+    """
     diagnosis: Any = getattr(error.__cause__, "diag", None)
     return sqlstate(error) == CHECK_VIOLATION and diagnosis is not None and diagnosis.constraint_name is None
 
 
 def _copy(log: Log, payloads: Sequence[str]) -> None:
     """
-    Append with COPY, which also fires the table's trigger.
+    Append with COPY, which fires the table's BEFORE INSERT trigger just as INSERT does.
 
     Encoded JSON contains no tabs or newlines, so only backslashes need escaping.
     """

@@ -97,8 +97,8 @@ class Consumer:
             current = imported(self.path, "handler of a stream")
         except ImportError:
             return self
-        # A function that has the same name but does not wrap the handler is not a decorated version of it. It is a
-        # later redefinition, or the function that the handler itself wraps.
+        # `current` is what the handler's import path refers to now. Ignore it if it has the handler's name but does not
+        # wrap the handler: it is then a later redefinition, or the inner function that the handler itself wraps.
         has_same_name = getattr(current, "__qualname__", None) == self.func.__qualname__
         wraps_handler = inspect.unwrap(current, stop=lambda func: func is self.func) is self.func
         return replace(self, func=current) if callable(current) and (wraps_handler or not has_same_name) else self
@@ -142,6 +142,7 @@ def consume(
     name = _checked_group(group)
 
     def declare(func: F) -> F:
+        """Validate the options, register `func` as the group's handler, and return it unchanged."""
         path = _checked_path(func)
         try:
             consumer = Consumer(
@@ -275,7 +276,11 @@ def _checked_route(value: Any) -> Any:
 
 
 def route_queue(name: object) -> str:
-    """Return the stored name of a queue that entries are routed to. Raises InvalidHandler for an invalid name."""
+    """
+    Validate a queue name from `route_to`, and return it as it is stored in the database.
+
+    Raises InvalidHandler for an invalid name.
+    """
     try:
         plain = name.removeprefix(EVENT_QUEUE) if isinstance(name, str) else name
         return check_name(f"{EVENT_QUEUE}{check_name(plain)}")

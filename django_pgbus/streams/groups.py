@@ -1,4 +1,4 @@
-"""Declare, pause, rewind and repair consumer groups, and advance their `committed` position."""
+"""Declare, pause and rewind consumer groups, restart halted ones, and record how far each has finished."""
 
 from __future__ import annotations
 
@@ -129,7 +129,7 @@ def why_refused(name: str, row: Any) -> str | None:
             "the cursor does not match the stream, because the stream was restored into this cluster or its positions"
             f" were restarted (TRUNCATE RESTART IDENTITY, ALTER SEQUENCE). {repair}"
         )
-    if not row.may_look:  # Without the privilege, `head` is 0, as if the stream had never been used.
+    if not row.may_look:  # The role may not read the stream's sequence, so `head` is 0 and cannot be trusted.
         return (
             "the database role may not read the stream's sequence: GRANT USAGE, SELECT ON SEQUENCE "
             f"{log_table(row.stream_id)}_position."
@@ -235,7 +235,9 @@ def roll_forward(groups: Iterable[int] | None = None) -> int:
 
 def repair(stream: str, group: str) -> tuple[int, int]:
     """
-    Make a group's cursor accept the stream in its current state, and return the unchanged (claimed, committed).
+    Let a halted group run again by binding its cursor to the current PostgreSQL cluster and stream sequence.
+
+    Return the cursor's (claimed, committed) positions, which do not change.
 
     Use this when a group has halted because its cursor does not match the stream. Stop the group's workers first. A
     group that has not halted is not changed. Raises StreamDoesNotExist. Locks: stream_cursors.

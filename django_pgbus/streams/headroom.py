@@ -1,4 +1,4 @@
-"""Decide whether a stream has enough partitions ahead for an append to skip its savepoint."""
+"""Decide whether an append can skip its savepoint, which only guards against a missing partition."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ from typing import Final
 
 from django_pgbus.streams import partitions
 
-# An append that finds no partition fails, and aborts the caller's transaction unless it runs in a savepoint. A
-# savepoint costs two round trips and an extra transaction id. We skip it if this process saw a position within the last
-# 0.2 seconds and committed partitions cover the next million positions. To exhaust those, other processes would have to
-# append five million entries per second, about a hundred times what PostgreSQL can insert.
+# How many unused positions the existing partitions must cover for an append to skip its savepoint. An append that finds
+# no partition fails, and aborts the caller's transaction unless it runs in a savepoint. A savepoint costs two round
+# trips and an extra transaction id. We skip it if this process saw a position within the last 0.2 seconds and committed
+# partitions cover the next million positions. To exhaust those, other processes would have to append five million
+# entries per second, about a hundred times what PostgreSQL can insert.
 MIN_HEADROOM_POSITIONS: Final = 1_000_000
-# How long a position that this process has seen counts as recent.
+# How long the position of this process's last append is trusted as an estimate of the end of the stream.
 POSITION_TTL_SECONDS: Final = 0.2
 # The minimum time between two catalog queries for the stream's partitions.
 CATALOG_INTERVAL_SECONDS: Final = 1.0

@@ -28,7 +28,7 @@ from django_pgbus.streams.headroom import Headroom
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.partitions import run
 
-PARTITION_SIZE: Final = 10_000_000  # positions
+PARTITION_SIZE: Final = 10_000_000  # The default number of stream positions in each partition.
 # How long find() caches its result.
 CACHE_SECONDS: Final = 5.0
 # The constraint that keeps `appended_at` within the range of Python's datetime. Other programs may insert entries too,
@@ -46,14 +46,14 @@ class Log:
     headroom: Headroom = field(default_factory=Headroom, compare=False)
 
 
-# Maps (database alias, stream name) to the log and the time at which the cached value expires. Values expire because a
-# stream's row can be deleted while its table remains. An id is never reused for another stream.
+# Maps (database alias, stream name) to the stream's `Log` and the time at which the cached value expires. Values expire
+# because a stream's row can be deleted while its table remains. An id is never reused for another stream.
 _known: dict[tuple[str, str], tuple[Log, float]] = {}
 
 
 def find(name: str) -> Log:
     """
-    Return the log of a stream, or raise StreamDoesNotExist.
+    Return the `Log` that identifies a stream's table, or raise StreamDoesNotExist.
 
     The result is cached for a few seconds, unless the current transaction created the stream.
     """
@@ -167,8 +167,8 @@ def drop_left_behind(wanted: Iterable[StreamSpec] = ()) -> int:
         tables = [row.table_name for row in rows if not _reuse_table(row, by_comment.pop(row.comment, None))]
         if tables:
             _drop(tables)
-        # `flush` restarts the id sequence. Skip the old ids: another process may have cached one, and would then use
-        # the table of a different stream.
+        # Django's `flush` restarts the sequence of stream ids. Advance it past the old ids: another process may have
+        # cached one, and would then use the table of a different stream.
         advance(logs_sql.ID_SEQUENCE.row().name, max(row.stream for row in rows))
     forget()
     return len(tables)
@@ -185,6 +185,7 @@ def faults(stream: int | None = None) -> dict[str, list[str]]:
 
 
 def _faults(row: Any) -> Iterable[str]:
+    """Yield a message for each problem in one stream's row from the FAULTS query."""
     table = log_table(row.id)
     if row.is_missing:
         yield f"The table {table} of the stream {row.name} is missing."
@@ -257,7 +258,11 @@ def _comment(name: str, size: int) -> str:
 
 
 def _drop(tables: Iterable[str]) -> None:
-    """Drop stream tables in one statement, because the defaults of detached partitions depend on the parent's sequence."""
+    """
+    Drop these stream tables.
+
+    They must be dropped in one statement, because a detached partition's column default uses its parent's sequence.
+    """
     run([f"DROP TABLE IF EXISTS {', '.join(tables)}"])
 
 

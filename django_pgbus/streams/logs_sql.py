@@ -10,8 +10,8 @@ from django_pgbus.streams.log_statement import LogStatement
 
 # --- streams --------------------------------------------------------------------------------------------
 
-# `is_settled` is false if the current transaction created the row. It may still roll back, so the id must not be
-# cached.
+# Finds a stream by name. `is_settled` is false if the current transaction created the row. It may still roll back, so
+# the id must not be cached.
 FIND = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.created_at < transaction_timestamp() AS is_settled,
@@ -39,7 +39,8 @@ SET_RETENTION = Statement(
     """,
     locks=("streams",),
 )
-# Locks a stream's row. FOR UPDATE would also block the foreign key check of a group that is being declared.
+# Locks a stream's row. It avoids FOR UPDATE, which would also block the foreign key check of a group that is being
+# declared.
 HOLD = Statement(
     sql="""
     SELECT log.id, log.name
@@ -88,7 +89,8 @@ PARTITIONS = Statement(
     ORDER BY number
     """
 )
-# These functions see the current catalog, even in a REPEATABLE READ transaction that began earlier.
+# Whether a partition is attached. It uses catalog functions instead of catalog tables, because the functions see the
+# current state even in a REPEATABLE READ transaction that began earlier.
 IS_ATTACHED = Statement(
     sql="""
     SELECT to_regclass(%(table)s::text) IS NOT NULL AS is_there,
@@ -198,7 +200,7 @@ APPEND = LogStatement(
     RETURNING position
     """
 )
-# Rows are inserted in the order of the payloads, so their positions follow the same order.
+# Appends several entries. Rows are inserted in the order of the payloads, so their positions follow the same order.
 APPEND_MANY = LogStatement(
     sql="""
     INSERT INTO pgbus_stream_0 (payload)
@@ -258,8 +260,8 @@ OLDEST_AGE = LogStatement(
 
 # --- retention ---------------------------------------------------------------------------------------------
 
-# AHEAD and RETAINED skip streams whose sequence the current role may not read, so that a missing grant on one stream
-# does not stop the sweeps for the others.
+# Lists the streams for the sweep that creates partitions in advance. Like RETAINED, it skips streams whose sequence the
+# current role may not read, so that a missing grant on one stream does not stop the sweeps for the others.
 AHEAD = Statement(
     sql="""
     SELECT log.id, log.partition_size,
@@ -297,7 +299,8 @@ RETAINED = Statement(
     ORDER BY log.id
     """
 )
-# See retention_lock.py.
+# Takes the advisory lock that keeps retention from removing a stream's entries until this transaction ends. See
+# retention_lock.py.
 KEEP_ENTRIES = Statement(
     sql="SELECT pg_advisory_xact_lock_shared(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )

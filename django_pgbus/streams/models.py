@@ -33,7 +33,8 @@ class StreamLog(models.Model):
     # The number of positions in each partition. It never changes, because entries are never moved.
     partition_size = models.BigIntegerField(_("partition size"))
     retention = models.DurationField(_("retention period"), null=True)
-    # If true, retention may drop entries that a group has not handled. An operator sets this, not the code.
+    # If true, retention may drop entries that a group has not handled. Only an operator sets this: `Stream()` has no
+    # such option.
     drops_unhandled = models.BooleanField(_("retention drops unhandled entries"), db_default=False)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
 
@@ -86,7 +87,7 @@ class Cursor(models.Model):
     - `claimed`: all entries up to this position are leased, waiting for a retry, or finished.
     - `settled_head`: all positions up to this one are final, which means that no new entry can appear among them.
     - `pending_head`: positions up to this one are final once all transactions older than `pending_xid` have ended.
-    - `fence`: the version of the rule that decides which positions are final.
+    - `fence`: the version number of the algorithm that decides which positions are final (`consuming/fence.py`).
     - `epoch`: identifies the cluster and the sequence for which these values are valid.
     """
 
@@ -133,7 +134,7 @@ class RangeLease(models.Model):
 
 
 class KeyLease(models.Model):
-    """A key that occurs in a leased range. Later entries with the same key wait until that range ends."""
+    """An ordering key in a range of entries that a worker has leased. Later entries with that key wait for the range."""
 
     id = models.BigAutoField(primary_key=True)
     lease = models.ForeignKey(RangeLease, models.CASCADE, related_name="keys")
@@ -176,8 +177,9 @@ class EntryException(models.Model):
     # True if the entry was being handled with others when the process crashed. It may be the cause, so it is retried in
     # isolation.
     suspect = models.BooleanField(db_default=False)
-    # For a redriven entry, the group's `claimed` position when the entry was first claimed after the redrive. Ranges
-    # below that position may be handling the same key without having seen this row, so the entry waits for them.
+    # Set for a dead letter that was redriven (made ready to run again): the group's `claimed` position when a worker
+    # first claimed it afterwards. Workers that leased ranges below that position may be handling the same key without
+    # having seen this row, so the entry waits for them.
     redriven_behind = models.BigIntegerField(null=True)
 
     class Meta:

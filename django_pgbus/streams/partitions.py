@@ -52,7 +52,8 @@ def watched(table: str) -> tuple[str, str]:
     """
     Return the SQL for the trigger that makes every insert take its transaction id before its position.
 
-    Gap detection depends on that order. See docs/architecture/streams.md.
+    Consumers rely on that order to tell when a missing position can no longer be committed. See
+    docs/architecture/streams.md.
     """
     return (
         f"CREATE OR REPLACE TRIGGER {TRIGGER} BEFORE INSERT ON {table} FOR EACH STATEMENT EXECUTE FUNCTION {TRIGGER}()",
@@ -249,7 +250,11 @@ def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
 
 
 def _detach(stream: int, found: Any, how: str = "") -> None:
-    """Detach a partition as its owner; `how` is ignored if a concurrent detach of it was interrupted."""
+    """
+    Run DETACH PARTITION with the option `how`, or with FINALIZE if an earlier concurrent detach was interrupted.
+
+    The current role must own the table.
+    """
     way = "FINALIZE" if found.is_pending else how
     run([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, found.number)} {way}"])
 

@@ -19,7 +19,7 @@ from django_pgbus.streams import logs_sql
 
 
 def keep_entries(stream: int) -> None:
-    """Wait for a running sweep of this stream, and keep further sweeps out until the transaction ends."""
+    """Keep retention from removing this stream's entries until the transaction ends. Waits for a running sweep."""
     logs_sql.KEEP_ENTRIES.tuples(stream=stream)
 
 

@@ -49,7 +49,7 @@ class Alone(Lease):
 
     @property
     def span(self) -> tuple[int, int]:
-        """Return the positions (low, high] from this entry to the last entry of its backlog."""
+        """Return the positions (low, high] from this entry to the last entry of the same key that was claimed with it."""
         return self.position - 1, max(self.backlog, default=self.position)
 
 
@@ -65,7 +65,7 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: 
 
 def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[Alone]:
     """
-    Claim the first retry entry of each of these keys if it is due, without scanning other entries.
+    Claim the earliest failed or postponed entry of each of these ordering keys if it is due, without scanning other entries.
 
     Locks: stream_exceptions (skipping).
     """
@@ -100,7 +100,8 @@ def is_its_turn(retry: Alone) -> bool:
     Return True if this entry may run now.
 
     Return False if another entry with the same key may be running, or if the lease was lost. Two entries of one key can
-    only be claimed at the same time after a redrive. Locks: stream_exceptions.
+    only be claimed at the same time after a dead letter was redriven (made ready to run again). Locks:
+    stream_exceptions.
     """
     if retry.key is None:
         return True
@@ -123,7 +124,9 @@ def gather_backlog(retry: Alone, limit: int) -> list[Row]:
 
 def end_backlog(retry: Alone, upto: int, failures: Sequence[Failure]) -> bool:
     """
-    Store the outcome of a backlog run: delete the retry entries up to position `upto`, except for `failures`.
+    Store the outcome of handling several postponed entries of one key together.
+
+    Their rows are deleted up to position `upto`, except for `failures`.
 
     Entries after `upto` become ready again. Return False if the lease was lost. Locks: stream_exceptions.
     """
@@ -134,7 +137,7 @@ def end_backlog(retry: Alone, upto: int, failures: Sequence[Failure]) -> bool:
 
 def release_backlog(retry: Alone) -> None:
     """
-    Make the running entries of this entry's key ready again, if they are in its backlog or their lease has expired.
+    Make the running entries with this entry's key ready again, if they were claimed with it or their lease expired.
 
     Locks: stream_exceptions (skipping).
     """
@@ -146,7 +149,9 @@ def release_backlog(retry: Alone) -> None:
 
 def release(retry: Alone) -> int:
     """
-    Give up the lease on an entry and its backlog so that any worker can claim them. Return how many were released.
+    Give up the lease on an entry and on those claimed with it, so that any worker can claim them.
+
+    Return how many were released.
 
     Locks: stream_exceptions (skipping).
     """

@@ -13,7 +13,7 @@ from django_pgbus.queues.stats import Count
 class Refusal(StrEnum):
     """The reason why workers have halted a consumer group."""
 
-    FENCE = "fence"  # The cursor was written with another version of the gap detection rule.
+    FENCE = "fence"  # The cursor was written by a pgbus version that detects uncommitted positions differently.
     EPOCH = "epoch"  # The cursor belongs to another cluster, or the stream's sequence was replaced.
     HEAD = "head"  # The cursor is past the end of the stream.
 
@@ -38,7 +38,11 @@ class Writer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldByLease:
-    """The group's lowest leased range, (low, high]. `committed` cannot advance past `low` until this range ends."""
+    """
+    The earliest range of positions, (low, high], that a worker has leased. It holds back the group's progress.
+
+    The group's `committed` position cannot advance past `low` until this range ends.
+    """
 
     low: int
     high: int
@@ -50,7 +54,7 @@ class HeldByLease:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldByEntry:
-    """The group's lowest unfinished retry entry. `committed` cannot advance past it."""
+    """The group's earliest failed or postponed entry. The group's `committed` position cannot advance past it."""
 
     id: int
     position: int

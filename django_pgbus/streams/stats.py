@@ -41,7 +41,7 @@ MAX_PARTITIONS: Final = 1_000
 MOST_LISTED: Final = 50
 # The most groups per stream that overview() returns.
 OF_EACH: Final = 20
-# Where overview() and alarms() stop counting a group's leases and failed entries.
+# The number at which overview() and alarms() stop counting a group's leases and failed entries.
 OVERVIEW_COUNT_LIMIT: Final = 1_000
 STATUSES: Final = ("dead", "running", "ready")
 
@@ -186,9 +186,9 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
 def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None) -> list[StreamState]:
     """Return the states of these streams, with at most `each` groups per stream."""
     ids = [row.id for row in rows]
-    # The order of the queries matters: groups, then the oldest writer, then the entries. A position that was issued
-    # before the first query and is missing in the last one was either rolled back, or belongs to a transaction that was
-    # still running during the second.
+    # Query in this order: the groups, the oldest running write transaction, the entries. This lets a missing position
+    # be attributed to a transaction. A position that was issued before the first query and is missing in the last one
+    # was either rolled back, or belongs to a transaction that was still running during the second.
     found = stats_sql.GROUPS.rows(streams=ids, name=name, each=each + 1, limit=limit)
     writer = stats_sql.OLDEST_WRITER.row()
     oldest_writer = None if writer is None else Writer(**writer._asdict())
@@ -223,6 +223,7 @@ def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
 def _stream(
     row: Any, found: Sequence[Any], each: int, limit: int, writer: Writer | None, next_entries: dict[int, Any]
 ) -> StreamState:
+    """Build a `StreamState` from the stream's row and the rows of its groups (`found`), keeping at most `each` groups."""
     shown = found[:each]
     oldest = next_entries.get(0)
     kept = 0 if oldest is None else min(row.entries, max(0, row.head - oldest.position + 1))
@@ -247,6 +248,7 @@ def _stream(
 
 
 def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None) -> GroupState:
+    """Build a `GroupState` from the group's row. `next_entries` maps a position to the first entry after it."""
     oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
     lapsed = row.lease_low is not None and row.lease_lapsed
     state = GroupState(
@@ -276,7 +278,7 @@ def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | 
 
 
 def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
-    """Return the lease, retry entry and gap that block a group's progress, lowest position first."""
+    """Return the lease, failed entry and missing position that block a group's progress, lowest position first."""
     held: list[tuple[int, Hold]] = []
     if row.lease_low is not None and not row.routes:
         lease = HeldByLease(

@@ -10,9 +10,9 @@ from django_pgbus.streams.log_statement import LogStatement
 
 # --- streams ----------------------------------------------------------------------------------------------
 
-# `head` is 0 if the stream's table was never created or was dropped manually. For a partition that is not full yet or
-# was never analyzed, `entries` counts every issued position. The caller lowers that estimate using the oldest stored
-# entry.
+# Reads the statistics of streams. `head`, the last issued position, is 0 if the stream's table was never created or was
+# dropped manually. For a partition that is not full yet or was never analyzed, `entries` counts every issued position.
+# The caller lowers that estimate using the oldest stored entry.
 STREAMS = Statement(
     sql="""
     SELECT stream.id, stream.name, stream.retention, stream.drops_unhandled, stream.created_at,
@@ -136,9 +136,9 @@ NEWEST = LogStatement(
 
 # --- groups -----------------------------------------------------------------------------------------------
 
-# Reads each group's cursor, lowest leased range, lowest unfinished retry entry and stream head in one snapshot.
-# `committed` follows the rule of `sql.COMPUTE_COMMITTED`, but is written to use an index however many dead letters
-# exist.
+# Reads each group's cursor, lowest leased range, lowest unfinished retry entry and the stream's last issued position in
+# one snapshot. `committed` follows the rule of `sql.COMPUTE_COMMITTED`, but is written to use an index however many
+# dead letters exist.
 GROUPS = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
@@ -355,7 +355,8 @@ CHOSEN = Statement(
     """
 )
 
-# A dead letter has its own copy of the payload. For other retry entries, the payload is read from the stream.
+# Reads the payload of a failed entry. A dead letter has its own copy. For other retry entries, the payload is read from
+# the stream.
 CONTENT = LogStatement(
     sql="""
     SELECT coalesce(exception.payload, entry.payload)::text AS payload,

@@ -39,7 +39,9 @@ def make_partitions_ahead() -> int:
 
 def roll_forward() -> int:
     """
-    Advance `committed` for groups whose workers exited before doing so, and return how many groups advanced.
+    Advance each group's `committed` position over its finished entries, and return how many groups advanced.
+
+    Workers normally do this themselves. This sweep covers workers that exited first.
 
     Locks: stream_cursors (skipping), stream_routed.
     """
@@ -90,7 +92,8 @@ def _trim(log: Any) -> int:
         with transaction.atomic(using=database()):
             if logs_sql.HOLD_IF_FREE.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
                 return 0
-            current = logs_sql.RETAINED.row(stream=log.id)  # A group may have been rewound or added before the lock.
+            # Read again under the lock: a group may have been rewound or added meanwhile.
+            current = logs_sql.RETAINED.row(stream=log.id)
             if current is None:
                 return 0
             return logs_sql.TRIM.of(log.id).count(
@@ -119,7 +122,9 @@ def _kept_from(log: Any) -> int:
     size = log.partition_size
     numbers = [found.number for found in partitions.attached(log.id) if not found.is_pending]
     if log.head // size + 1 not in numbers:
-        return 0  # An append may be about to create the next partition, and could deadlock with DETACH ... FINALIZE.
+        # Keep everything while the next partition is missing. An append may be about to create it, and could deadlock
+        # with DETACH ... FINALIZE.
+        return 0
     for number in numbers:
         low, upper = number * size, (number + 1) * size
         is_handled = log.handled is None or upper <= log.handled + 1

@@ -51,8 +51,8 @@ def after_commit(stream: int) -> None:
 
 def _wake(streams: set[int] | tuple[int], *, coalesced: bool) -> None:
     now = time.monotonic()
-    # A transaction that outlasted the coalescing window always notifies. It appended before the recent notifications
-    # were sent, so they do not cover its entries.
+    # Skip streams that this process notified within the last 50 ms, unless the transaction ran longer than that
+    # (`coalesced` is false). It then appended before those notifications were sent, so they do not cover its entries.
     wake.notify(
         [
             ["stream", stream]

@@ -1,4 +1,4 @@
-"""Call the handler of a group once, and describe how it failed."""
+"""Make one call to a consumer group's handler, and format its exception for storage and logging."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from django_pgbus.tasks.redaction.payload_keys import secrets_in
 # The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed
 # open.
 READ_ONLY_SQLSTATE: Final = "25006"
-# How often the lease is checked while an async handler runs.
+# The interval at which the worker checks that it still holds the lease while an async handler runs.
 LEASE_CHECK_SECONDS: Final = 0.05
 # The modules whose frames are left out at the top of a stored traceback.
 OUR_FRAMES: Final = (__name__, "django_pgbus.streams.consuming.handling", "django_pgbus.streams.consuming.retries")
@@ -99,7 +99,7 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
     except Exception as error:
-        if watcher.done():  # Do not check `is_lost` again: a heartbeat may have renewed the lease since.
+        if watcher.done():  # The watcher saw the lease as lost. Trust that, even if a heartbeat has renewed it since.
             raise TaskSuperseded("The handler was cancelled because its lease was lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):
             raise TaskTimeout(f"The handler ran for more than {consumer.timeout:g} seconds.") from error
@@ -115,7 +115,7 @@ def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:
 
 def lost_transaction(error: BaseException, session: Any) -> bool:
     """
-    Return whether `error` means that the connection of the handler's transaction, `session`, was lost.
+    Return whether `error` means that `session`, the connection that ran the handler's transaction, was lost.
 
     A connection error alone does not prove that, because the handler may also use other databases.
     """
@@ -134,7 +134,7 @@ def scrub_of(consumer: Consumer, row: Row) -> Scrub | None:
     def scrub(text: str) -> str:
         try:
             return without(text, secrets_in(payload.decode_value(row[2]), consumer.sensitive))
-        except Exception:  # The payload cannot be read, so any part of the text may be a secret.
+        except Exception:  # The payload cannot be decoded to find the sensitive values, so mask the whole text.
             return MASK
 
     return scrub

@@ -20,27 +20,36 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import sql
 
-# The version of the rule above. Workers halt a group whose cursor was written with another version.
+# The version number of this module's algorithm for passing gaps. It is stored in each group's cursor, and workers
+# refuse to consume a group whose cursor has another number.
 FENCE: Final = 1
-# The most unproven observations that a worker keeps for one stream.
+# The most observations, (last issued position, transaction id) pairs, that a worker keeps for one stream while it waits
+# for older transactions to end.
 MAX_OBSERVATIONS: Final = 64
 
 
 @dataclass(slots=True)
 class Fence:
-    """One worker's knowledge of which positions of a stream are final. It is discarded when the connection changes."""
+    """
+    One worker's record of which stream positions are final: their transactions have committed or rolled back.
 
-    # The server that these values came from (`sql.SERVER`). Claims based on them do nothing on any other server.
+    A group may only move past a missing position once it is final. The record is discarded when the connection changes.
+    """
+
+    # Identifies the PostgreSQL server run from which this object's positions were read (`sql.SERVER`). After a restart
+    # or failover it no longer matches, and claims that rely on those positions do nothing.
     server: str | None = None
     head: int = 0  # The highest issued position that this worker has seen.
-    settled: int = 0  # All positions up to this one are proven to be final.
-    # Claims may pass gaps up to this position: it is final, and no partition was being attached after the proof.
+    settled: int = 0  # The transactions of all positions up to this one are known to have ended.
+    # Claims may skip missing positions up to this one. It is set from `settled` after checking that no partition is
+    # being attached, because the entries of such a partition could look missing.
     passable: int = 0
-    observations: list[tuple[int, int]] = field(default_factory=list)  # (head, xid), both ascending
+    # (last issued position, transaction id) pairs, oldest first.
+    observations: list[tuple[int, int]] = field(default_factory=list)
 
     def observe(self, head: int, xid: int) -> None:
         """
-        Record an observation: the stream's head, and a transaction id taken by a later statement.
+        Record an observation: the stream's last issued position, and a transaction id taken by a later statement.
 
         If the list is full, the new observation is dropped. The older ones are kept because they will be proven sooner.
         """
@@ -50,7 +59,9 @@ class Fence:
 
     def prove(self, xmin: int, *stored: tuple[int, int | None]) -> None:
         """
-        Mark positions as final for each observation whose transaction id is at or below a snapshot's `xmin`.
+        Advance `settled` over the positions whose transactions must have ended, given a snapshot's `xmin`.
+
+        An observation is a (last issued position, transaction id) pair. It counts once its id is at or below `xmin`.
 
         `stored` holds further (head, xid) observations, which any worker may have saved in the cursor.
         """
@@ -61,12 +72,12 @@ class Fence:
 
     @property
     def wants_more(self) -> bool:
-        """Return whether a new observation is useful: the head is past the newest one, and the list is not full."""
+        """Return whether to call `observe()` again: positions were issued since the last call, and the list has room."""
         newest = self.observations[-1][0] if self.observations else self.settled
         return self.head > newest and len(self.observations) < MAX_OBSERVATIONS
 
     def forget(self) -> None:
-        """Discard all observations and proofs, because the stream's table or the connection has changed."""
+        """Discard what is known about the stream's positions, because the stream's table or the connection has changed."""
         self.head = self.settled = self.passable = 0
         self.observations.clear()
 
@@ -75,8 +86,9 @@ def check_session() -> str:
     """
     Return the server's system identifier, or raise ConsumeRefused if this connection cannot consume streams.
 
-    Only the primary can prove that positions are final. The proof also needs a transaction id that is newer than the
-    observed head, so it cannot be made inside a transaction that began earlier.
+    A consumer must be able to tell that a missing position will never be committed. Only the primary can tell that. It
+    also takes a transaction id assigned after the stream's last position was read, so the connection must not be inside
+    a transaction.
     """
     connection = connections[database()]
     if connection.in_atomic_block or not connection.get_autocommit():

@@ -1,8 +1,8 @@
 """
-Run a group's handler over a range of entries, or over the backlog of a key.
+Run a group's handler over a leased range of entries, or over a backlog (the postponed entries of one key).
 
 A failure never stops the rest of the range. If a batch fails, its entries are tried one at a time, and each entry that
-still fails becomes a retry entry.
+still fails becomes a retry entry, a row that is retried separately.
 
 A transactional handler runs in the transaction that ends the range. The last statement of that transaction checks the
 lease. If the worker has lost the lease, everything that the handler wrote is rolled back.
@@ -47,9 +47,10 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import Alone
 from django_pgbus.tasks.execution import backoff
 
-# How often a transaction is repeated after PostgreSQL aborts it because of a conflict with another transaction.
+# How many times a transaction is repeated after PostgreSQL aborts it because of a conflict with another transaction.
 MAX_CONFLICT_RETRIES: Final = 3
-# How long a range waits for a lower range that has the same keys. After that, the blocked entries become retry entries.
+# How many seconds a worker waits for another worker to finish earlier entries that have the same keys as its entries.
+# After that, the blocked entries are postponed and retried separately.
 PATIENCE: Final = 2.0
 
 
@@ -60,7 +61,7 @@ class LeaseLost(Exception):
 @dataclass(slots=True, kw_only=True)
 class Handled:
     """
-    The outcome of handling a range or a backlog.
+    The outcome of handling a leased range of entries, or the postponed entries of one key.
 
     All entries up to position `upto` were handled, except for `failures`. `ended` is true if the outcome is already
     committed. `lost` is true if the lease was lost.
@@ -71,11 +72,16 @@ class Handled:
     entries: int = 0
     ended: bool = False
     lost: bool = False
-    unknown: bool = False  # The connection was lost, perhaps during the commit. Check whether the lease exists.
+    # The connection was lost, perhaps during the commit. The caller must look up the lease to learn the outcome.
+    unknown: bool = False
 
 
 class Run:
-    """Calls the handler for the entries under one lease (a range, or the backlog of a key) and collects the failures."""
+    """
+    Calls the handler for the entries under one lease and collects the failures.
+
+    The lease covers a range of stream positions, or the postponed entries of one key.
+    """
 
     def __init__(
         self,
@@ -97,7 +103,7 @@ class Run:
         # True if the commit itself failed, for example on a deferred constraint. Constraints are then checked after
         # each entry to find the one that is responsible.
         self.failed_at_commit = False
-        self.stopped_at: int | None = None  # The first position that was not started.
+        self.stopped_at: int | None = None  # If the run stopped early, the first position not passed to the handler.
 
     # --- outcome --------------------------------------------------------------------------------------------
 
@@ -142,7 +148,7 @@ class Run:
             self.failed_keys.add(key)
 
     def defer(self, entry: Entry) -> None:
-        """Postpone an entry as a retry entry, because an earlier entry with the same key is unfinished."""
+        """Postpone an entry without calling the handler, because an earlier entry with the same key is unfinished."""
         key = self.keys[entry.position]
         self.failures[entry.position] = Failure(position=entry.position, attempts=0, delay=0.0, key=key)
 
@@ -169,7 +175,8 @@ class Run:
 
     def one_by_one(self, entries: Sequence[Entry], *, savepoints: bool = False) -> None:
         """Call the handler with each entry in turn, until the worker shuts down or the database connection is lost."""
-        # After a connection loss the remaining entries would fail too, so they are left for a later claim.
+        # Set when the handler loses the database connection. The remaining entries would fail too, so the loop stops
+        # and leaves them for a later claim.
         connection_lost = False
         for entry in entries:
             self.check_lease()
@@ -184,7 +191,8 @@ class Run:
                     call(self.consumer, [entry], self.held, self.control)
                     if savepoints:
                         _check_not_broken()
-                    # Only check after a failed commit, because check_constraints() leaves all deferrable constraints
+                    # Check deferred constraints after each entry, to find the entry that made an earlier commit fail.
+                    # This is not done otherwise, because check_constraints() leaves all deferrable constraints
                     # deferred.
                     if savepoints and self.failed_at_commit:
                         connections[database()].check_constraints()
@@ -256,9 +264,11 @@ def handle(
 
 def _handle_in_key_order(run: Run, entries: list[Entry]) -> None:
     """
-    Handle a range in key order: first the entries whose keys are free, then those that wait for a lower range.
+    Handle a range of entries so that entries with the same key run in stream order.
 
-    An entry that waits too long, or that waits for a retry entry, becomes a retry entry itself.
+    Entries run first if no earlier entry with their key is unfinished. The others wait for the earlier ranges to end.
+
+    An entry is postponed and retried separately if it waits too long, or if the earlier entry is itself awaiting a retry.
     """
     rest = entries
     deadline = time.monotonic() + PATIENCE
@@ -297,9 +307,9 @@ def _stop_before(run: Run, later: Sequence[Entry]) -> None:
 
 def _wait_for_keys(run: Run, entries: list[Entry]) -> list[Entry]:
     """
-    Wait briefly for lower ranges that have the same keys, and return the entries that can now run in one transaction.
+    Wait briefly for other workers to finish earlier entries with the same keys, and return the entries that can run.
 
-    Entries whose keys are still blocked become retry entries.
+    The caller runs them in one transaction. Entries that are still blocked are postponed and retried separately.
     """
     if run.consumer.key is None:
         return entries
@@ -367,13 +377,21 @@ def in_transaction(run: Run, entries: list[Entry]) -> Handled:
 
 
 def _batches(consumer: Consumer, entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
-    """Split entries into batches of the current `batch_size`. The range may have been claimed with a larger size."""
+    """
+    Split entries into batches of the current `batch_size`.
+
+    There can be several, because the entries may have been claimed when `batch_size` was larger.
+    """
     size = consumer.batch_size or 1
     return (entries[start : start + size] for start in range(0, len(entries), size))
 
 
 def _check_not_broken() -> None:
-    """Raise TransactionManagementError if the transaction is broken, since Django would roll it back without an error."""
+    """
+    Raise TransactionManagementError if the transaction is marked for rollback.
+
+    Django would otherwise roll it back silently, and the entries would count as handled.
+    """
     if connections[database()].needs_rollback:
         raise TransactionManagementError(
             "The handler caught a database error and continued, so all of its writes must be rolled back. Wrap "

@@ -11,7 +11,11 @@ from django_pgbus.streams.consuming.leases import GroupId
 
 @dataclass(slots=True)
 class BlockedKeys:
-    """The keys that must wait: for an earlier retry entry (which may take long), or for a lower leased range."""
+    """
+    The ordering keys whose entries cannot run yet, because an earlier entry with the same key is unfinished.
+
+    The earlier entry either awaits a retry, which may take long, or is in a range that a worker has leased.
+    """
 
     by_retry_entry: set[str] = field(default_factory=set)
     by_range: set[str] = field(default_factory=set)
@@ -21,13 +25,17 @@ class BlockedKeys:
 
 
 def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:
-    """Record the keys of a range. Call this in the transaction that claimed the range."""
+    """
+    Record the ordering keys in a leased range of entries, so that later entries with those keys wait.
+
+    Call this in the transaction that claimed the range.
+    """
     sql.HOLD_KEYS.count(group=group.id, lease=lease, keys=sorted(set(keys)))
 
 
 def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> BlockedKeys:
     """
-    Return which of these keys must wait before the range that starts after `low` may handle them.
+    Return which of these ordering keys have an unfinished entry before the leased range that starts after `low`.
 
     `first` is the position of the range's first entry. Retry entries are compared with `first`, not `low`, because a
     rewind can keep dead letters between the two whose entries retention has removed from the stream.

@@ -23,7 +23,8 @@ from django_pgbus.streams.partitions import is_alone
 
 Row = tuple[int, int, str]  # position, microseconds since 1970, payload
 
-# A range that was claimed this many times without being committed is split into retry entries.
+# After this many claims without a commit, a range of entries is split up and each entry is retried separately. This
+# isolates an entry that crashes the worker.
 TAKEN_APART_AFTER: Final = 3
 # Identifies a lease: the id of a retry entry (None for a range), and the token.
 Held = tuple[int | None, uuid.UUID]
@@ -43,7 +44,7 @@ class GroupId:
         """
         Return the highest position that a claim of `limit` entries after `low` scans.
 
-        The bound is the end of a nearby partition, so that the claim reads only a few partitions.
+        The result is rounded to a partition boundary, so that the claim reads only a few partitions.
         """
         return ((low + 1 + 2 * limit) // self.partition_size + 1) * self.partition_size - 1
 
@@ -51,7 +52,9 @@ class GroupId:
 @dataclass(slots=True, kw_only=True, eq=False)
 class Lease:
     """
-    The base class for what a worker leases under a token: a range, a retry entry, or the backlog of a key.
+    The base class for what a worker leases under a random token.
+
+    That is a range of stream positions, one entry to retry, or the postponed entries of one key.
 
     The same rules apply to all three:
 
@@ -89,7 +92,8 @@ class Lease:
         clock.
         """
         since = time.monotonic() - self.lasts
-        # The supervisor renews leases while a C call holds the GIL.
+        # A lease that looks expired may still be valid: the supervisor process renews it while a C call holds the GIL
+        # and blocks this process's heartbeat thread.
         return self.superseded or (
             self.confirmed_at < since and proxy_renewals.last_confirmed(self.confirmed_at, self.lasts) < since
         )
@@ -107,12 +111,12 @@ class Range(Lease):
 
     @property
     def holds(self) -> list[Held]:
-        """Return the (id, token) pair that the heartbeat must renew. A range has no id here."""
+        """Return the (id, token) pair that the heartbeat must renew. The id is None: the token identifies a range."""
         return [(None, self.token)]
 
     @property
     def span(self) -> tuple[int, int]:
-        """Return (low, high]."""
+        """Return (low, high): the lease covers the positions after `low`, up to and including `high`."""
         return self.low, self.high
 
 
@@ -132,7 +136,7 @@ class Claim:
     @property
     def elsewhere(self) -> bool:
         """
-        Return whether the cursor was not in the expected state, so that the worker must probe again.
+        Return whether the cursor was not in the expected state, so that the worker must read it again.
 
         Another worker may have moved the cursor, or the group may be paused, rewound or no longer match its stream.
         """
@@ -142,7 +146,9 @@ class Claim:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
     """
-    An entry that is still unfinished when its range ends. `attempts` is 0 if the entry was postponed without being tried.
+    A stream entry that failed or was postponed while a worker handled a range of entries.
+
+    `attempts` is 0 if the entry was postponed without being tried.
 
     If the entry will not be retried, `dead` holds its row and it becomes a dead letter immediately.
     """
@@ -218,7 +224,9 @@ def claim(
 
 def may_pass(group: GroupId, fence: Fence) -> bool:
     """
-    Return whether the next claim may pass all gaps that are proven final. It may not while a partition is being attached.
+    Return whether the next claim may skip the missing positions whose transactions are known to have ended.
+
+    It may not while a partition is being attached, because that partition's entries could look missing.
 
     Call this after `fence.prove()` and before the claim. `sql.IS_REPARTITIONED` explains why.
     """
@@ -235,15 +243,17 @@ def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID
 
 
 def find(group: GroupId, token: uuid.UUID) -> Range | None:
-    """Return the range of a claim whose reply was lost, or None if that claim leased nothing."""
+    """Return the range of entries leased under this token, or None. Used when the connection broke during a claim."""
     return _read(group, token, sql.FIND_LEASE.tuples(token=token))
 
 
 def begin_again(group: GroupId, token: uuid.UUID) -> Range | None:
     """
-    Take a range up again after the reply to its commit was lost. Return None if the range has ended or is ending.
+    Lease a range of entries again after the connection broke while the worker was committing it.
 
-    This counts as a reclaim. Locks: stream_leases (skipping).
+    Return None if that commit succeeded or is still in progress.
+
+    This increments the lease's `reclaims` count. Locks: stream_leases (skipping).
     """
     return _read(group, token, sql.BEGIN_AGAIN.tuples(token=token))
 
@@ -257,7 +267,7 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Ran
 
 
 def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]:
-    """Leave out the entries that became jobs while the group had `route_to`."""
+    """Leave out the entries that were already enqueued as jobs while the group had `route_to`."""
     routed = {position for (position,) in sql.ROUTED_IN_RANGE.tuples(group=group.id, low=low, high=high)}
     return [row for row in rows if row[0] not in routed]
 
@@ -285,7 +295,9 @@ def dead_positions(failures: Sequence[Failure]) -> list[int]:
 
 def commit(token: uuid.UUID, failures: Sequence[Failure] = ()) -> bool:
     """
-    End a range and store its failures as retry entries. If the lease was lost, write nothing and return False.
+    Delete the lease on a range of entries, and store its failed entries for retry.
+
+    If the lease was lost, write nothing and return False.
 
     Runs in the caller's transaction if there is one. Locks: stream_leases, stream_keys.
     """
@@ -303,7 +315,9 @@ def hand_back(token: uuid.UUID, low: int, failures: Sequence[Failure] = ()) -> b
 
 def take_apart(held: Range, keys: dict[int, str], reason: str) -> int:
     """
-    Split a range into one retry entry for each of its entries, and return how many. `keys` maps positions to keys.
+    Replace a leased range by one row for each entry, so that each is retried separately. Return how many.
+
+    `keys` maps positions to keys.
 
     Locks: stream_leases, stream_keys.
     """
@@ -317,8 +331,8 @@ def lapse(worker: uuid.UUID, *, stopped: bool) -> int:
     """
     Expire the range leases of a worker that has exited, and return how many.
 
-    Pass `stopped=True` if the worker was asked to stop. Its claims then do not count towards splitting the ranges.
-    Locks: stream_leases (skipping).
+    Pass `stopped=True` if the worker was asked to stop. The exit then does not count as a crash. (A range that crashes
+    its workers repeatedly is split into single entries.) Locks: stream_leases (skipping).
     """
     return sql.LAPSE.count(worker=worker, stopped=stopped)
 

@@ -1,5 +1,7 @@
 """
-Run the handler for a retry entry, together with the entries waiting behind it for the same key, and store the outcome.
+Run the handler for a retry entry (a stream entry that failed or was postponed), and store the outcome.
+
+Later entries that wait for it because they have the same key may be handled in the same run.
 
 The lease rules are the same as for a range (see `leases.Lease`). Unlike for a range, the thread that ran the handler
 also stores the outcome.
@@ -40,8 +42,8 @@ from django_pgbus.streams.retry_entries import Alone, RetryOutcome
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.tasks.execution.failures import Described, describe
 
-# The most entries of one key that are handled in one run. END_BACKLOG is quadratic in the number of entries that it
-# keeps.
+# The most entries of one key that are handled in one run. The limit exists because the statement that stores the
+# outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.
 LONGEST_BACKLOG: Final = 500
 # How long a retry entry is postponed when another entry with the same key may be running.
 KEY_BUSY_DELAY_SECONDS: Final = 0.25
@@ -67,7 +69,7 @@ def handle_alone(consumer: Consumer, retry: Alone, control: Surroundings) -> Ret
             control,
             describe(LookupError("The entry is no longer in the stream: retention removed it.")),
         )
-    if retry.attempts > consumer.attempts:  # The last attempt was counted when it started, but stored no outcome.
+    if retry.attempts > consumer.attempts:  # All attempts are used up, and the process exited during the last one.
         reason = f"The worker process exited during each of the {retry.attempts - 1} attempts to handle this entry."
         return _dead_letter(consumer, retry, control, describe(RuntimeError(reason)))
     if not retry_entries.is_its_turn(retry):
@@ -75,10 +77,11 @@ def handle_alone(consumer: Consumer, retry: Alone, control: Surroundings) -> Ret
     if retry.suspect:
         retry_entries.release_backlog(retry)
     rows = retry_entries.gather_backlog(retry, min(consumer.limit, LONGEST_BACKLOG))
-    # If retention has dropped some of the backlog, its leases expire and its entries are tried one by one.
+    # Handle the key's waiting entries together only if all are still in the stream. If retention has removed some,
+    # handle only this entry. The leases on the others expire, and they are tried one by one.
     if rows and len(rows) == len(retry.backlog):
         handled = _handle_backlog(Run(consumer, retry, rows, control, dict.fromkeys(retry.backlog, retry.key)), retry)
-        if handled.lost:  # A rewind may have deleted only part of the backlog, so release the rest.
+        if handled.lost:  # A rewind may have deleted only some of the claimed entries. Release the others.
             retry_entries.release_backlog(retry)
         return handled
     return _handle_one(consumer, retry, retry.row, control)
@@ -98,6 +101,7 @@ def _handle_backlog(run: Run, retry: Alone) -> Handled:
 
 
 def _handle_one(consumer: Consumer, retry: Alone, row: Row, control: Surroundings) -> RetryOutcome:
+    """Count an attempt, call the handler with one entry, and store its success or failure."""
     if not retry_entries.begin(retry) or retry.is_lost:
         return RetryOutcome.LOST
     entry = Entry(consumer.stream, retry.position, None, row[1], retry.attempts)
@@ -176,8 +180,8 @@ def _store(retry: Alone, control: Surroundings, write: Callable[[], bool], *, de
     is_first = True
     while True:
         try:
-            # Read before writing. If the connection broke while the handler ran, the read fails, and we know for
-            # certain that the write was not sent.
+            # Check that the lease exists before the first write. If the connection broke while the handler ran, this
+            # read fails instead of the write, so there is no doubt about whether the write was committed.
             return (retry.in_doubt or not leases.lost(retry.holds)) and leases.settle(retry, write, dead=dead)
         except Exception as error:
             if not is_connection_loss(error):

@@ -1,9 +1,10 @@
 """
 Route stream entries into queues, one job for each entry, for consumer groups with `route_to`.
 
-Every visible entry is routed immediately, even if there is a gap below it. Only the cursor (`mark` in this module)
-waits until the gap is proven final. Entries routed above the cursor are recorded in pgbus_stream_routed until the
-cursor passes them, so no entry is routed twice. Each routing step is one transaction that locks the cursor.
+Every visible entry is routed immediately, even if a lower position is still missing. Only the group's cursor (`mark` in
+this module) waits until the transaction that took the missing position has ended. Entries routed above the cursor are
+recorded in pgbus_stream_routed until the cursor passes them, so no entry is routed twice. Each routing step is one
+transaction that locks the cursor.
 """
 
 from __future__ import annotations
@@ -40,7 +41,9 @@ AT_ONCE: Final = 1000
 
 def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> tuple[int, bool] | None:
     """
-    Route the visible entries above the cursor, and advance the cursor over the positions that are final.
+    Enqueue jobs for the visible entries after the group's cursor, and advance the cursor.
+
+    The cursor stops at a missing position that a running transaction may still commit.
 
     Return the cursor's position and whether more entries may be ready. Return None if the group is paused, if its
     cursor does not match the stream, or if the server has changed. Raises ConsumeRefused inside a transaction. Locks:
@@ -85,8 +88,8 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
 
     The caller must make sure that `fence` stays valid, normally by opening the transaction just before this call.
     """
-    # An observation is only valid if its head was read before this transaction took its id, so use the head that an
-    # earlier statement read.
+    # Use the stream's last position as read before this transaction. Gap detection (fence.py) pairs it with this
+    # transaction's id, and is only correct if the position was read before the id was assigned.
     head = fence.head
     cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(group=group.id, fence=FENCE, system=system, server=fence.server)
     if cursor is None:
@@ -97,7 +100,8 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
         sql.UNROUTED.of(group.stream).tuples(group=group.id, low=mark, upper=upper, limit=SEEN)
     )
     seen, xmin, xid = json.loads(header)
-    # Use the xmin of the snapshot that returned these rows. Another worker's proof may be newer than that snapshot.
+    # Work out which missing positions can no longer be committed, using the xmin of the snapshot that returned `rows`.
+    # Another worker's result could rest on a newer snapshot, with entries that `rows` lacks.
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
     unrouted = [row for row in rows if not row[3]]
     end = upper
@@ -113,8 +117,8 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
         sql.NOTE_ROUTED.count(group=group.id, positions=above)
     is_free = cursor.pending_xid is None or cursor.pending_xid <= xmin
     waits = moved == mark and head > mark
-    # Also update the cursor when entries were only routed above it. A claim that is waiting for the cursor's lock
-    # detects those entries by the new row version.
+    # Write the cursor row even if its position is unchanged but later entries were routed. A claim that is waiting for
+    # the row's lock then sees that the row was updated, and checks for entries that are already routed.
     if moved > mark or above or (is_free and waits):
         kept = (cursor.pending_head, cursor.pending_xid) if not is_free else (head, xid if waits else None)
         sql.MOVE_MARK.count(
@@ -132,7 +136,7 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
 
 
 def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
-    """Return the last position, at most `end`, that can be reached from `mark` without crossing a gap."""
+    """Return the last position, at most `end`, up to which no position after the cursor (`mark`) is missing."""
     for position in positions:
         if position != mark + 1 or position > end:
             break

@@ -21,7 +21,7 @@ class RunnableEntry(Runnable):
     """
     Adapts a stream handler so that it can run as a job. The handler's return value is not stored.
 
-    One function may handle several groups, each with its own policy. `topic` names the group, as STREAM/GROUP.
+    One function may handle several groups, each with its own `@consume` options. `topic` names the group, as STREAM/GROUP.
     """
 
     def __init__(self, path: str, topic: str | None = None) -> None:
@@ -38,12 +38,13 @@ class RunnableEntry(Runnable):
             sensitive=consumer.sensitive,
             transactional=consumer.transactional,
         )
-        # A group may have replaced `route_to` by `batch_size` or `transactional` while its jobs were waiting.
+        # Whether the handler expects a list. `route_to` excludes `batch_size` and `transactional`, but the group's
+        # declaration may have changed since the job was enqueued.
         self._takes_list = consumer.batch_size is not None
         self._by_topic = {one.name: RunnableEntry(path, one.name) for one in found} if topic is None else {}
 
     def for_topic(self, topic: str) -> Runnable:
-        """Return the handler with the policy of the group that routed the job."""
+        """Return the handler with the `@consume` options of the group that routed the job (`topic` is STREAM/GROUP)."""
         return self._by_topic.get(topic, self)
 
     def open(self, call: Call, worker: str) -> None:
@@ -55,7 +56,7 @@ class RunnableEntry(Runnable):
         """Return `text` with the entry's sensitive values masked."""
         if call.subject is None or not self.policy.sensitive:
             return text
-        stored = entry_in(call.delivery).payload  # The handler may have changed its copy.
+        stored = entry_in(call.delivery).payload  # Decode again: the handler may have modified the payload.
         return without(text, secrets_in(stored, self.policy.sensitive))
 
 

@@ -55,7 +55,7 @@ def _record_outcome(span: tracing.Running, held: Range | Alone, outcome: Any) ->
     if isinstance(outcome, RetryOutcome):
         span.outcome = TRACED_OUTCOMES[outcome]
         return
-    # Failures without an attempt were only postponed because of their key.
+    # Ignore entries with no attempts. They did not fail, but wait for an earlier entry with the same key.
     failed = [failure for failure in outcome.failures if failure.attempts]
     span.outcome = (
         "superseded" if outcome.lost else "unknown" if outcome.unknown else "failed" if failed else "succeeded"

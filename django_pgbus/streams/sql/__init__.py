@@ -5,7 +5,7 @@ The SQL statements of consumer groups. Each statement declares the tables whose 
 - `ranges`: read, renew, reclaim and end the leases of ranges.
 - `keys`: keep entries with the same key in order.
 - `retry_entries`: retry single entries, and manage dead letters.
-- `groups`: declare, pause, rewind and repair groups.
+- `groups`: declare, pause and rewind groups, and restart halted ones.
 - `routing`: route entries into queues.
 
 Claims and rewinds of one group wait for each other on the group's cursor row. A claim holds that lock for one statement,

@@ -1,10 +1,11 @@
-"""Statements that check the session, probe consumer groups for work, and claim the next range."""
+"""Statements that check the connection, poll consumer groups for work, and claim the next range of entries."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# Checks whether this connection may consume streams. Only the primary can tell whether a position is final. The system
-# identifier is the first half of a cursor's `epoch`.
+# Checks whether this connection may consume streams. It must be to the primary, because only the primary can tell
+# whether a missing position may still be committed. Also returns the cluster's system identifier, which a cursor stores
+# in `epoch` to detect that it was moved to another cluster.
 SESSION = Statement(
     sql="""
     SELECT pg_is_in_recovery() AS standby,
@@ -24,14 +25,15 @@ SERVER = Statement(
 )
 # Polls all groups of a worker process in one statement. It writes nothing and takes no transaction id.
 # `head` is the last position that the sequence issued, committed or not, or 0 if it was never used. It keeps its value
-# when retention empties the stream. The worker compares the snapshot's `xmin` with its own observations, and with the
-# one that any worker stored in `pending_head` and `pending_xid`, to learn which positions are final.
+# when retention empties the stream. The worker compares the snapshot's `xmin` with the (head, transaction id) pairs
+# that it saved earlier, and with the pair in the cursor's `pending_head` and `pending_xid`, to learn which missing
+# positions can no longer be committed.
 PROBE = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, cursors.claimed, cursors.committed, cursors.settled_head, cursors.epoch,
            cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
            cursors.fence, cursors.epoch = %(system)s::text || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
-           -- Before PostgreSQL 17, a role without the privilege gets an error, which would stop all groups.
+           -- Read the sequence only if permitted. Before PostgreSQL 17, the error would stop all groups.
            coalesce(CASE WHEN log.may_look THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
            log.may_look,
            extract(epoch FROM pg_postmaster_start_time()) || '/'
@@ -70,8 +72,8 @@ NEXT_IS_THERE = LogStatement(
 )
 # Whether another session may be attaching a partition right now. PostgreSQL first makes the commit visible, then tells
 # other sessions about the new partition, and only then releases its lock on the table. A query planned in between
-# misses that partition, and would mistake its entries for gaps. So a worker runs this check after it has proven
-# positions final, and before it sends a claim that may pass gaps among them.
+# misses that partition, and would mistake its entries for gaps. So a worker runs this check after it has learned that
+# the transactions of some positions have ended, and before it sends a claim that may skip the missing ones among them.
 IS_REPARTITIONED = LogStatement(
     sql="""
     SELECT EXISTS (
@@ -86,18 +88,18 @@ IS_REPARTITIONED = LogStatement(
 )
 # Claims the next range of entries for a group, and deletes the lease of the finished range `done`.
 # - It must be the first statement of its transaction. Its transaction id is then newer than `head`, which an earlier
-#   statement read, and the two form a valid observation (see consuming/fence.py).
-# - `settled` is the position up to which the worker already knew all positions to be final. A newer proof by another
-#   worker must not be used: after waiting for the lock, this statement sees the newest version of the cursor, but still
-#   sees the entries through its older snapshot.
+#   statement read, as gap detection requires (see consuming/fence.py).
+# - `settled` is the position up to which the worker already knew that all appends have ended. A higher value that
+#   another worker stored in the cursor must not be used: after waiting for the lock, this statement sees the newest
+#   version of the cursor, but still sees the entries through its older snapshot.
 # - `position - claimed > 0` is written this way to prevent partition pruning at run time. PostgreSQL 18 can wrongly
 #   prune partitions that have entries if the cursor changed while the claim waited for it.
 # - `low` and `upper` prune the scan to one or two partitions before it starts. If the cursor is outside these bounds,
 #   nothing is claimed and the worker probes again.
 # - Only the leased entries, those up to `high`, are returned.
-# - The row with position 0 is a header. Its last value is true if some of the entries may already have been routed to
-#   queues. That includes the case that the cursor changed after the snapshot was taken, because a routing worker may
-#   then have committed rows that only a later statement can see.
+# - The row with position 0 carries metadata, not an entry. Its last value is true if some of the entries may already
+#   have been routed to queues. That includes the case that the cursor changed after the snapshot was taken, because a
+#   routing worker may then have committed rows that only a later statement can see.
 CLAIM = LogStatement(
     sql="""
     WITH cursor AS MATERIALIZED (

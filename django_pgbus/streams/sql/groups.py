@@ -1,4 +1,4 @@
-"""Statements that declare, pause, rewind and repair consumer groups, and advance `committed`."""
+"""Statements that declare, pause and rewind consumer groups, restart halted ones, and record their progress."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
@@ -97,8 +97,8 @@ DROP_KEYS = Statement(
     """,
     locks=("stream_keys",),
 )
-# Deletes the retry entries above `position`. A current or redriven dead letter is kept if retention has removed its
-# entry from the stream, because it holds the only copy.
+# For a rewind, deletes the failed and postponed entries above `position`. A dead letter, even one that was made ready
+# to run again, is kept if retention has removed its entry from the stream, because it holds the only copy.
 DROP_EXCEPTIONS = LogStatement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -140,9 +140,9 @@ SET_PAUSED = Statement(
     """,
     locks=("stream_groups",),
 )
-# Computes how far `committed` may advance. RAISE_COMMITTED writes the result. These must be two statements: a single
-# one could wait for a claim's lock on the cursor, and then see the new `claimed` but not the claim's new lease. It
-# would move `committed` past that lease.
+# Computes each group's new `committed`, the position up to which all entries are finished. RAISE_COMMITTED writes the
+# result. These must be two statements: a single one could wait for a claim's lock on the cursor, and then see the new
+# `claimed` but not the claim's new lease. It would move `committed` past that lease.
 COMPUTE_COMMITTED = Statement(
     sql="""
     SELECT cursors.group_id, cursors.rewinds, cursors.committed, rolled.committed AS may_be,
@@ -196,8 +196,8 @@ RAISE_COMMITTED = Statement(
     """,
     locks=("stream_cursors", "stream_routed"),
 )
-# Binds a cursor to the current cluster and sequence. It discards the stored proofs of which positions are final, since
-# they refer to the old ones. `claimed` and `committed` do not change.
+# Binds a cursor to the current cluster and sequence. It discards what the cursor recorded about ended transactions,
+# since that refers to the old cluster or sequence. `claimed` and `committed` do not change.
 REPAIR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors

@@ -1,4 +1,4 @@
-"""Statements that keep entries with the same key in order, and handle the backlog of a key."""
+"""Statements that keep entries with the same key in order, and handle the postponed entries of one key together."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
@@ -10,7 +10,8 @@ HOLD_KEYS = Statement(
     FROM unnest(%(keys)s::text[]) AS held (key)
     """
 )
-# Returns the keys that must wait, because a lower leased range or a lower unfinished retry entry has the same key.
+# Returns the ordering keys whose entries must wait, because an earlier entry with the same key is leased by a worker or
+# awaits a retry.
 BLOCKED_KEYS = Statement(
     sql="""
     SELECT DISTINCT wanted.key,
@@ -38,10 +39,10 @@ BLOCKED_KEYS = Statement(
           )
     """
 )
-# Checks that a claimed retry entry may run. A redrive reopens an entry below later entries of its key, which may
-# already be running. So every entry with a key runs this check after its claim has committed. If two were claimed at
-# the same time, the second one to check sees the other. A redriven entry (recognized by its payload) also waits for the
-# ranges that existed at its first check. Ranges claimed after that see the entry and wait for it.
+# Checks that a claimed retry entry may run. A redrive makes a dead letter ready again while later entries with its key
+# may already be running. So every entry with a key runs this check after its claim has committed. If two were claimed
+# at the same time, the second one to check sees the other. A redriven entry (recognized by its payload) also waits for
+# the ranges that existed at its first check. Ranges claimed after that see the entry and wait for it.
 IS_ITS_TURN = Statement(
     sql="""
     WITH noted AS (
@@ -89,10 +90,10 @@ IS_ITS_TURN = Statement(
     locks=("stream_exceptions",),
 )
 # Extends the claim on the first retry entry of a key to the entries behind it that have never been attempted. It stops
-# at the first entry that was attempted, is suspect, was redriven, or shares its key with a lower leased range.
-# No other worker claims these entries, since they are not the first of their key, so the lock can only wait for an
-# operator's discard. The entries are marked `suspect` until their outcome is stored. Nothing is claimed if there are
-# fewer than two entries or if the group is paused.
+# at the first entry that was attempted, is `suspect` (was running when its process crashed), was once a dead letter, or
+# shares its key with an earlier leased range. No other worker claims these entries, since they are not the first of
+# their key, so the lock can only wait for an operator's discard. The entries are marked `suspect` until their outcome
+# is stored. Nothing is claimed if there are fewer than two entries or if the group is paused.
 GATHER_BACKLOG = Statement(
     sql="""
     WITH line AS MATERIALIZED (
@@ -145,8 +146,9 @@ READ_POSITIONS = LogStatement(
     ORDER BY position
     """
 )
-# Stores the outcome of a backlog. The retry entries at `positions` are updated and kept, and the others are deleted. As
-# with COMMIT, nothing is written if the worker has lost the lease on any of them.
+# Stores the outcome of handling several postponed entries of one key together. The retry entries at `positions` are
+# updated and kept, and the others are deleted. As with COMMIT, nothing is written if the worker has lost the lease on
+# any of them.
 END_BACKLOG = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -181,8 +183,8 @@ END_BACKLOG = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# Makes the entries of an interrupted backlog ready again: those held under this token, and those whose lease has
-# expired. Otherwise each would stay `running` until it became the first of its key.
+# Makes the postponed entries of one key ready again after their joint run was interrupted: those held under this token,
+# and those whose lease has expired. Otherwise each would stay `running` until it became the first of its key.
 RELEASE_BACKLOG = Statement(
     sql="""
     WITH left_behind AS MATERIALIZED (

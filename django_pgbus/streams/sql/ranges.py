@@ -1,4 +1,4 @@
-"""Statements that read, renew, reclaim and end the leases of ranges."""
+"""Statements that read, renew, reclaim and end the leases that workers hold on ranges of stream entries."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
@@ -22,14 +22,15 @@ ROUTED_IN_RANGE = Statement(
       AND position <= %(high)s::bigint
     """
 )
-# Finds the lease of a claim whose reply was lost with the connection.
+# Finds a lease by its token. A worker uses this to learn whether a claim succeeded if the connection broke before the
+# reply.
 FIND_LEASE = Statement(
     sql="""
     SELECT id, low, high, reclaims FROM pgbus_stream_leases WHERE token = %(token)s::uuid
     """
 )
-# Takes a range up again after the reply to its commit was lost. If the row is locked, that commit is still in progress,
-# so the row is skipped. If the commit then fails, the lease expires.
+# Leases a range of entries again after the connection broke while the worker was committing it. If the row is locked,
+# that commit is still in progress, so the row is skipped. If the commit then fails, the lease expires.
 BEGIN_AGAIN = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
@@ -149,8 +150,8 @@ COMMIT = Statement(
     locks=("stream_leases", "stream_keys"),
 )
 # Releases the unhandled rest of a range, so that any worker can reclaim it at once. The range did not fail, so
-# `reclaims` is lowered to cancel out the next reclaim. The token is replaced by a random one, so repeating this
-# statement after a lost reply does not store the failures twice.
+# `reclaims`, which counts takeovers to detect crashes, is lowered to cancel out the next one. The token is replaced by
+# a random one, so repeating this statement after a lost reply does not store the failures twice.
 HAND_BACK = Statement(
     sql="""
     WITH lease AS (
@@ -199,7 +200,7 @@ TAKE_APART = Statement(
     locks=("stream_leases", "stream_keys"),
 )
 # Expires the leases of a worker that has exited, so that other workers need not wait for them. `stopped` is true if the
-# worker was asked to stop. The next reclaim is then not counted against the range.
+# worker was asked to stop. The next takeover of the range then does not count as a crash.
 LAPSE = Statement(
     sql="""
     WITH held AS MATERIALIZED (

@@ -50,7 +50,7 @@ CLAIM_EXCEPTIONS = Statement(
     locks=("stream_exceptions",),
 )
 # Like CLAIM_EXCEPTIONS, but only for the given keys. CLAIM_EXCEPTIONS scans past every entry that waits behind the
-# first of its key, so using it to work through a key's backlog would take quadratic time.
+# first of its key, so using it to work through all waiting entries of one key would take quadratic time.
 CLAIM_NEXT_OF_KEYS = Statement(
     sql="""
     WITH due AS MATERIALIZED (
@@ -103,8 +103,8 @@ READ_EXCEPTION = LogStatement(
     WHERE exception.id = %(id)s::bigint
     """
 )
-# Releases retry entries after the reply to their commit was lost. If a row is locked, that commit is still in progress,
-# so the row is skipped. If the commit then fails, the lease expires.
+# Releases claimed retry entries after the connection broke while the worker was committing their outcome. If a row is
+# locked, that commit is still in progress, so the row is skipped. If the commit then fails, the lease expires.
 RELEASE_EXCEPTIONS = Statement(
     sql="""
     WITH mine AS MATERIALIZED (

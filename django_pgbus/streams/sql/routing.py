@@ -25,7 +25,7 @@ LOCK_TO_ROUTE = LogStatement(
 )
 # Reads the visible entries above the cursor, and whether each has already been routed. An earlier statement of this
 # transaction has locked the cursor, so this one sees everything that previous lock holders routed. The row with
-# position 0 is a header.
+# position 0 is not an entry: it carries the last issued position, the snapshot's xmin and this transaction's id.
 UNROUTED = LogStatement(
     sql="""
     WITH visible AS MATERIALIZED (
