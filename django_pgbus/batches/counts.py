@@ -1,4 +1,4 @@
-"""Count the members of batches and mark batches as finished. `tasks/` calls these thin wrappers around `sql.py`."""
+"""Count the jobs in each batch (its members) and mark batches as finished. `tasks/` calls these wrappers around `sql.py`."""
 
 from __future__ import annotations
 
@@ -10,15 +10,17 @@ from typing import Any, Final
 
 from django_pgbus.batches import sql
 
-# From this many count rows on, merging them into the batch row is cheaper than summing them at every check.
+# Once a batch has this many rows in `pgbus_batch_counts`, they are merged into its `pgbus_batches` row. That is cheaper
+# than summing them again each time one of its jobs ends.
 MANY_ROWS: Final = 100
-MAX_FOLD_ROWS: Final = 10_000  # count rows that one statement merges into the batch row
+# The maximum number of `pgbus_batch_counts` rows that one statement merges into a batch's own row.
+MAX_FOLD_ROWS: Final = 10_000
 NONE: Final[Mapping[int, int]] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BatchTotals:
-    """The member counts of a batch, where `total = outstanding + succeeded + failed`."""
+    """The numbers of jobs in a batch, where `total = outstanding + succeeded + failed`."""
 
     id: int
     total: int
@@ -29,18 +31,22 @@ class BatchTotals:
 
     @property
     def outstanding(self) -> int:
-        """Return how many members have not ended."""
+        """Return how many of the batch's jobs have neither succeeded nor failed yet."""
         return max(0, self.total - self.succeeded - self.failed)
 
 
 def added(batches: Iterable[int | None]) -> None:
-    """Count new members, given one batch id per job. Call this in the transaction that enqueues the jobs. Locks: none."""
+    """
+    Add newly enqueued jobs to the totals of their batches. Pass one batch id per job, or None for a job outside a batch.
+
+    Call this in the transaction that enqueues the jobs. Locks: none.
+    """
     _count(added=_members(batches))
 
 
 def settled(*, succeeded: Iterable[int | None] = (), failed: Iterable[int | None] = ()) -> set[int]:
     """
-    Count members that have ended, and return the ids of their batches.
+    Add jobs that have ended to the succeeded and failed counts of their batches, and return the ids of those batches.
 
     Pass one batch id per job, or None for a job outside a batch. Call this in the transaction that ends the jobs.
 
@@ -50,7 +56,11 @@ def settled(*, succeeded: Iterable[int | None] = (), failed: Iterable[int | None
 
 
 def lost(missing: dict[int, int]) -> None:
-    """Count members whose job no longer exists as failed. `missing` is {batch id: number of jobs}. Locks: none."""
+    """
+    Count a batch's deleted jobs as failed, so that the batch can finish. `missing` is {batch id: number of jobs}.
+
+    Locks: none.
+    """
     _count(failed=missing)
 
 
@@ -73,13 +83,15 @@ def _count(
 
 
 def standing(ids: Iterable[int]) -> list[BatchTotals]:
-    """Return the member counts of these batches, read from one snapshot and without locking."""
+    """Return the total, succeeded and failed job counts of these batches, read from one snapshot and without locking."""
     return [BatchTotals(**row._asdict()) for row in sql.STANDING.rows(ids=sorted(ids))]
 
 
 def fold(id: int) -> BatchTotals:
     """
-    Merge a batch's count rows into the batch row, and return the totals. The caller must have locked the batch.
+    Add a batch's rows in `pgbus_batch_counts` to the totals in its own row, delete them, and return the new totals.
+
+    The caller must have locked the batch.
 
     Locks: batches, batch_counts.
     """
@@ -105,5 +117,5 @@ def unfinished(after: int, limit: int) -> list[int]:
 
 
 def deserted(ids: Sequence[int]) -> dict[int, int]:
-    """Return {batch id: number of missing jobs} for the given batches whose outstanding members have all been deleted."""
+    """Return {batch id: number of missing jobs} for the given batches whose unfinished jobs have all been deleted."""
     return dict(sql.DESERTED.tuples(ids=sorted(ids))) if ids else {}

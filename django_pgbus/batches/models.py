@@ -1,4 +1,4 @@
-"""The models for batches. The docstring of `django_pgbus.batches` explains how members are counted."""
+"""The models for batches. The docstring of `django_pgbus.batches` explains how the jobs of a batch are counted."""
 
 from __future__ import annotations
 
@@ -12,13 +12,15 @@ from django_pgbus.queues.models import ClockTimestamp, JsonDocument, NextId
 class Batch(models.Model):
     """A group of jobs, and the callbacks to enqueue when all of the jobs have ended."""
 
-    # Batch ids come from the same sequence as job ids, so that one column of a uniqueness key can identify either.
+    # Batch ids come from the same sequence as job ids. A uniqueness key can be held by a job or by a batch, and the shared
+    # sequence lets one column store the id of either.
     id = models.BigIntegerField(_("ID"), primary_key=True, db_default=NextId())
     description = models.TextField(_("description"), db_default="")
     properties = JsonDocument(_("properties"))
     callbacks = JsonDocument(_("callbacks"))
     key = models.TextField(_("key"), db_default="")
-    # The counts merged into this row so far. Add the batch's `BatchCount` rows to get the current counts.
+    # `total`, `succeeded` and `failed` count the batch's jobs, but lag behind: changes are first inserted as `BatchCount`
+    # rows and merged into this row later. Add the batch's `BatchCount` rows to get the current counts.
     total = models.BigIntegerField(_("members"), db_default=0)
     succeeded = models.BigIntegerField(_("succeeded"), db_default=0)
     failed = models.BigIntegerField(_("failed"), db_default=0)
@@ -40,7 +42,11 @@ class Batch(models.Model):
 
 
 class BatchCount(models.Model):
-    """The number of batch members that one statement added or ended. These rows are later merged into the batch row."""
+    """
+    A change to a batch's job counts: how many jobs one statement added, and how many it recorded as succeeded or failed.
+
+    Inserting these rows avoids a lock on the `Batch` row. They are merged into that row later.
+    """
 
     id = models.BigAutoField(primary_key=True)
     batch_id = models.BigIntegerField()

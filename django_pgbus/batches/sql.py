@@ -1,9 +1,9 @@
 """
 The SQL statements of batches. Each statement declares the tables whose rows it locks.
 
-Counting members only inserts rows, so it never waits for a lock. Finishing a batch, merging its counts and repairing it
-all skip a locked batch. Transactions that add members to an existing batch share a lock on it. They wait only for the
-short internal transactions that merge counts or finish the batch.
+Counting a batch's jobs (its members) only inserts rows, so it never waits for a lock. A locked batch is skipped by the code
+that finishes batches, merges their counts, or counts their deleted jobs as failed. Transactions that add members to an
+existing batch share a lock on it. They wait only for the short internal transactions that merge counts or finish the batch.
 """
 
 from django_pgbus.postgres import Statement
@@ -16,7 +16,7 @@ OPEN = Statement(
     """
 )
 
-# Share-lock a batch until the caller's transaction ends, so that it cannot finish while members are being added. Returns
+# Share-lock a batch until the caller's transaction ends, so that it cannot finish while the caller adds jobs to it. Returns
 # no row if the batch is already finished.
 OPEN_AGAIN = Statement(
     sql="""
@@ -47,8 +47,9 @@ COUNT = Statement(
     """
 )
 
-# Delete the placeholder member that kept a batch open for its on_commit hooks (see tasks/batching/hooks.py). Does nothing
-# if the placeholder has already become due and moved to its queue.
+# Delete a batch's placeholder: a delayed dummy job that keeps the batch from finishing until its on_commit hooks, which may
+# add more jobs, have run (see tasks/batching/hooks.py). Does nothing if the placeholder has already become due and moved to
+# its queue.
 DELETE_PLACEHOLDER = Statement(
     sql="""
     WITH deleted AS (
@@ -64,8 +65,8 @@ DELETE_PLACEHOLDER = Statement(
     locks=("delayed",),
 )
 
-# Read the current member counts. The statement uses a single snapshot, so it sees all or none of the counts that another
-# transaction wrote.
+# Read the current job counts of batches: the totals in each batch's row plus its rows in `pgbus_batch_counts`. The
+# statement uses a single snapshot, so it sees all or none of the counts that another transaction wrote.
 STANDING = Statement(
     sql="""
     SELECT batch.id,
@@ -88,7 +89,8 @@ STANDING = Statement(
     """
 )
 
-# This must be the first statement of its transaction.
+# Override the project's isolation level, so that each later statement gets a new snapshot. PostgreSQL requires this to be
+# the first statement of its transaction.
 READ_COMMITTED = Statement(sql="SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
 
 # --- merging counts and finishing ---------------------------------------------------------------------
@@ -105,9 +107,10 @@ LOCK_UNFINISHED = Statement(
     locks=("batches",),
 )
 
-# Merge count rows into the batch row. Run this as a separate statement after locking the batch, so that its snapshot
-# includes all counts committed before the lock. Only the lock holder deletes these rows, so the DELETE never waits. Count
-# rows are never updated, so their ctid is stable.
+# Add a batch's rows in `pgbus_batch_counts` to the totals in its own row, and delete them. Run this as a separate statement
+# after locking the batch, so that its snapshot includes all counts committed before the lock. Only the transaction that has
+# locked the batch deletes these rows, so the DELETE never waits. They are never updated, so it is safe to select them by
+# ctid.
 FOLD = Statement(
     sql="""
     WITH folded AS (
@@ -115,7 +118,8 @@ FOLD = Statement(
         WHERE counted.ctid = ANY (ARRAY(
             SELECT one.ctid
             FROM pgbus_batch_counts AS one
-            -- With `=`, ordering by id would suffice, and the planner might scan the primary key.
+            -- BETWEEN makes the planner use the (batch_id, id) index. With `=`, it would reduce the ORDER BY to `id` and
+            -- might scan the whole primary key.
             WHERE one.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
             ORDER BY one.batch_id, one.id
             LIMIT %(limit)s::int
@@ -166,9 +170,9 @@ UNFINISHED = Statement(
     """
 )
 
-# Find batches whose counts show outstanding members although no member job exists, which means that the jobs were deleted
-# manually. The statement uses a single snapshot, so it sees each member either as a job or as counted. BETWEEN forces one
-# index lookup per batch. With `=`, the planner might scan a whole table.
+# Find batches whose counts show unfinished jobs although none of their jobs exists, which means that the jobs were deleted
+# manually. The statement uses a single snapshot, so a job that is just ending is either still in its table or already
+# counted as ended. BETWEEN forces one index lookup per batch. With `=`, the planner might scan a whole table.
 DESERTED = Statement(
     sql="""
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled AS missing
@@ -219,7 +223,7 @@ PURGE = Statement(
     locks=("batches",),
 )
 
-# Delete the count rows of batches that were deleted manually while they still had members.
+# Delete the `pgbus_batch_counts` rows whose batch no longer exists. They remain if an unfinished batch is deleted manually.
 PURGE_COUNTS = Statement(
     sql="""
     DELETE FROM pgbus_batch_counts

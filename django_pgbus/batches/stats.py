@@ -1,8 +1,8 @@
 """
 Read-only statistics about batches, for the admin, the metrics and the MCP tools.
 
-Counting stops at `LIMIT` members per table, and the returned `Count` shows whether there are more. Each function runs a
-fixed number of queries, regardless of the amount of data.
+Counting stops at `LIMIT` jobs per batch and table, and the returned `Count` shows whether there are more. Each function
+runs a fixed number of queries, regardless of the amount of data.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ from uuid import UUID
 from django_pgbus.batches import stats_sql
 from django_pgbus.queues.stats import LIMIT, Count
 
-COUNTS: Final = 1_000  # count rows read per batch; workers merge them once there are 100
+# The maximum number of `pgbus_batch_counts` rows read per batch. There are usually far fewer, because workers merge them
+# into the batch's own row once there are 100.
+COUNTS: Final = 1_000
 MOST_MEMBERS: Final = 50
 MAX_BATCHES: Final = 50
 
@@ -36,23 +38,23 @@ class BatchStats:
 
     @property
     def done(self) -> Count:
-        """Return how many members have succeeded or failed."""
+        """Return how many of the batch's jobs have succeeded or failed."""
         return self.succeeded + self.failed
 
     @property
     def outstanding(self) -> Count:
-        """Return how many members have not ended."""
+        """Return how many of the batch's jobs have neither succeeded nor failed yet."""
         return Count(max(0, self.total.number - self.done.number), self.total.more)
 
     @property
     def percent(self) -> int:
-        """Return the percentage of members that have ended, rounded down. An empty batch gives 100."""
+        """Return the percentage of the batch's jobs that have ended, rounded down. An empty batch gives 100."""
         return min(100, 100 * self.done.number // self.total.number) if self.total.number else 100
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Places:
-    """The number of a batch's members in each state. `dead` counts the failed members that are still dead letters."""
+    """The number of a batch's jobs in each state. `dead` counts its failed jobs that are still in the dead-letter table."""
 
     ready: Count
     running: Count
@@ -64,9 +66,10 @@ class Places:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Member:
     """
-    A batch member that has not ended, with the fields needed to show its status.
+    An unfinished job of a batch, with the fields needed to show its status.
 
-    `place` is "line" (ready or running), "delayed" or "parked". Fields that do not apply to that state are empty.
+    `place` is "line" (ready or running), "delayed" or "parked" (waiting for a concurrency slot or a uniqueness key). Fields
+    that do not apply to that state are empty.
     """
 
     place: str
@@ -85,7 +88,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadMember:
-    """A batch member that failed and is still a dead letter."""
+    """A job of a batch that failed permanently and is still in the dead-letter table."""
 
     id: int
     task: str
@@ -131,9 +134,10 @@ def standing(ids: Iterable[int]) -> dict[int, BatchStats]:
 
 
 def places(id: int) -> Places:
-    """Return the number of a batch's members in each state."""
+    """Return the number of a batch's jobs in each state."""
     row = stats_sql.PLACES.row(id=id, limit=LIMIT)
-    more = row.in_line > LIMIT  # then both counts are lower bounds, since the unread rows may include running jobs
+    # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
+    more = row.in_line > LIMIT
     return Places(
         ready=Count(min(row.ready, LIMIT), more),
         running=Count(min(row.running, LIMIT), more),
@@ -144,12 +148,12 @@ def places(id: int) -> Places:
 
 
 def outstanding(id: int, most: int = MOST_MEMBERS) -> list[Member]:
-    """Return up to `most` members of a batch that have not ended, ordered by id."""
+    """Return up to `most` unfinished jobs of a batch, ordered by id."""
     return [Member(**row._asdict()) for row in stats_sql.OUTSTANDING.rows(id=id, most=most)]
 
 
 def dead(id: int, most: int = MOST_MEMBERS) -> list[DeadMember]:
-    """Return up to `most` members of a batch that are dead letters, ordered by id."""
+    """Return up to `most` jobs of a batch that are dead letters, ordered by id."""
     return [DeadMember(**row._asdict()) for row in stats_sql.DEAD.rows(id=id, most=most)]
 
 

@@ -1,15 +1,17 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Members are found through the (batch_id, id) index of each job table, so other jobs do not slow the search. The statements
-use `batch_id BETWEEN x AND x` because only that index can then provide the sort order. With `batch_id = x`, any index on
-id could provide it, and a planner with outdated statistics might scan the whole table for a batch whose members are gone.
+A batch's jobs are found through the (batch_id, id) index of each job table, so other jobs do not slow the search. The
+statements use `batch_id BETWEEN x AND x` because only that index can then provide the sort order. With `batch_id = x`, any
+index on id could provide it, and a planner with outdated statistics might scan the whole table for a batch whose jobs are
+gone.
 """
 
 from django_pgbus.postgres import Statement
 
-# Like `sql.STANDING`, but reads a limited number of count rows per batch. Enqueuing a million members one by one creates
-# a million count rows until a worker merges them. The counts only grow, so the first rows give a lower bound.
+# Read the job counts of batches, summing a limited number of `pgbus_batch_counts` rows per batch. The limit is needed
+# because enqueuing a million jobs one by one creates a million such rows until a worker merges them. If the limit is
+# reached, the results are lower bounds.
 STANDING = Statement(
     sql="""
     SELECT batch.id,
@@ -36,8 +38,8 @@ STANDING = Statement(
     """
 )
 
-# Count a batch's members in each state. The statement uses a single snapshot, so no member is counted twice. Running
-# members are usually the oldest, so they are among the first rows read.
+# Count a batch's jobs in each state, up to a limit. The statement uses a single snapshot, so no job is counted twice. The
+# oldest jobs are read first, so the running ones are usually counted even if the limit is reached.
 PLACES = Statement(
     sql="""
     SELECT line.number - line.running AS ready,

@@ -20,5 +20,9 @@ def purge_batches() -> int:
 
 
 def purge_counts() -> int:
-    """Delete count rows whose batch no longer exists, and return the number deleted. Locks: batch_counts (SKIP LOCKED)."""
+    """
+    Delete the `pgbus_batch_counts` rows whose batch no longer exists, and return the number deleted.
+
+    Locks: batch_counts (SKIP LOCKED).
+    """
     return sql.PURGE_COUNTS.count(limit=BATCH)

@@ -15,7 +15,8 @@ from uuid import UUID
 
 def new_id() -> UUID:
     """Return a time-ordered UUID (version 7, RFC 9562), so that consecutive ids are close together in an index."""
-    if (make := getattr(uuid, "uuid7", None)) is not None:  # Python 3.14
+    # The standard library has uuid7() from Python 3.14 on. For older versions, the UUID is built by hand below.
+    if (make := getattr(uuid, "uuid7", None)) is not None:
         return make()  # type: ignore[no-any-return]
     value = (time.time_ns() // 1_000_000 & 0xFFFF_FFFF_FFFF) << 80 | int.from_bytes(os.urandom(10))
     return UUID(int=value & ~(0xF << 76) & ~(0b11 << 62) | 0x7 << 76 | 0b10 << 62)

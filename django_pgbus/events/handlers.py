@@ -26,7 +26,9 @@ from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
-from django_pgbus.tasks.discovery import autodiscover as autodiscover  # re-exported for callers
+
+# `autodiscover` is not used here. It is re-exported so that it can also be imported from this module.
+from django_pgbus.tasks.discovery import autodiscover as autodiscover
 from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
@@ -100,6 +102,7 @@ def subscribe(
     unique_patterns = tuple(dict.fromkeys(compiled(pattern).text for pattern in patterns))
 
     def declare(target: F) -> F:
+        """Validate the function or class and the options, add it to `handlers`, and return it unchanged."""
         path = _checked_path(target)
         function = _function(target)
         try:
@@ -160,9 +163,9 @@ def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
     """
     Return the handler at a dotted path and the function to call with the event.
 
-    The function is the object that the module has under that name, so decorators above `@subscribe` take effect. The path
-    may also be an alias that was left behind after a rename, such as `audit = audit_orders`. Raise ImportError if the
-    path does not lead to a handler.
+    The function is looked up in its module, not in the `handlers` registry, so decorators above `@subscribe` take effect.
+    The path may also be an alias that was left behind after a rename, such as `audit = audit_orders`. Raise ImportError if
+    the path does not lead to a handler.
     """
     found = imported(path, "handler")
     handler = handlers.get(path) or handler_for_target(found)
@@ -193,6 +196,7 @@ def _function(target: Any) -> Callable[..., Any]:
 
 
 def _checked_path(target: Any) -> str:
+    """Return a handler's dotted path. Raise InvalidHandler if workers could not import it or call it with an event."""
     if isinstance(target, Task):
         raise InvalidHandler(
             f"{target.module_path} is a task. Subscribe a plain function that takes an event and enqueues the task."

@@ -17,7 +17,8 @@ class Subscription(models.Model):
     queue = models.CharField(_("queue"), max_length=200)
     priority = models.SmallIntegerField(_("priority"), db_default=0)
     idempotent = models.BooleanField(_("idempotent"), db_default=False)
-    # The compiled pattern: `prefix` and `suffix` serve the index lookup, and `regex` confirms the match (see topics.py).
+    # These three fields are derived from `pattern` (see topics.py). `prefix` and `suffix` are its literal words before the
+    # first and after the last wildcard. An index on them finds candidates for a topic, and `regex` confirms the match.
     prefix = models.CharField(max_length=255, db_default="")
     suffix = models.CharField(max_length=255, db_default="")
     regex = models.TextField()
@@ -27,7 +28,8 @@ class Subscription(models.Model):
     class Meta:
         db_table = "pgbus_subscriptions"
         verbose_name = _("subscription")
-        verbose_name_plural = _("events")  # title of the admin page, which also lists published events
+        # Not "subscriptions": this is the title of the model's admin page, which also lists published events.
+        verbose_name_plural = _("events")
         default_permissions = ("view",)
         permissions = [("unbind_subscription", _("Can remove subscriptions"))]
         constraints = [models.UniqueConstraint(fields=["handler", "pattern"], name="pgbus_subscriptions_once")]

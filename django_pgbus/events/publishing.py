@@ -124,6 +124,7 @@ def _publish(
     priority: int | None,
     delay: float | timedelta | None,
 ) -> list[int]:
+    """Publish (topic, JSON payload) pairs, in a tracing span if tracing is on. Return the number of handlers per event."""
     ids = [new_id() for _ in pairs] if event_ids is None else [_checked_id(id) for id in event_ids]
     if len(ids) != len(pairs):
         raise ValueError(f"event_ids must contain one id per event, got {len(ids)} ids for {len(pairs)} events.")
@@ -143,7 +144,11 @@ def _publish(
 def _store_and_signal(
     ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, options: Mapping[str, Any]
 ) -> list[int]:
-    """Store the events and send a signal for each. `tail` is the end of each event's JSON document, with the headers."""
+    """
+    Store the events, send `event_published` or `event_unrouted` for each, and return the number of handlers per event.
+
+    `tail` is the JSON text that follows the payload in every stored event: `,"headers":{...}}`.
+    """
     bodies = [f'{{"payload":{body}{tail}' for _, body in pairs]
     topics = [topic for topic, _ in pairs]
     if len(pairs) <= CHUNK:
@@ -163,6 +168,7 @@ def _store_and_signal(
 
 
 def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]) -> list[int]:
+    """Insert one job per event and matching handler, and wake workers after the commit. Return the job count per event."""
     found = [lookups(topic) for topic in topics]
     rows = sql.PUBLISH.tuples(
         ids=list(ids),

@@ -40,13 +40,17 @@ class RunnableHandler(Runnable):
         current.set(call.subject)
 
     def succeeds(self, call: Call, value: Any) -> None:
-        """Send `event_processed`."""
+        """Send the `event_processed` signal after the handler has returned without an error."""
         signals.event_processed.send_robust(
             sender=type(self), delivery=call.delivery, seconds=time.monotonic() - call.began
         )
 
     async def asucceeds(self, call: Call, value: Any) -> None:
-        """Send `event_processed` with `asend_robust()`, so that synchronous receivers can use the database."""
+        """
+        Send the `event_processed` signal after an async handler has returned without an error.
+
+        `asend_robust()` runs synchronous receivers in a thread, where they can use the database.
+        """
         await signals.event_processed.asend_robust(
             sender=type(self), delivery=call.delivery, seconds=time.monotonic() - call.began
         )
@@ -59,7 +63,7 @@ class RunnableHandler(Runnable):
 
 
 def event_of(delivery: Delivery) -> Event:
-    """Build the `Event` for a delivery, or raise InvalidPayload if the stored event cannot be decoded."""
+    """Build the `Event` from a claimed job, or raise InvalidPayload if the stored event cannot be decoded."""
     assert delivery.event is not None
     assert delivery.topic is not None
     body, headers = opened(delivery.payload)

@@ -1,14 +1,14 @@
 """
 The SQL statements of the event bus. Each statement declares the tables whose rows it locks.
 
-Publishing locks no rows and never waits for a row lock. Subscriptions are changed in short transactions, by starting
-workers and by operators. These lock rows in (handler, pattern) order, which prevents deadlocks.
+Publishing locks no rows and never waits for a row lock. Subscriptions are changed in short transactions, when a worker
+starts or an operator removes one. Those transactions lock rows in (handler, pattern) order, which prevents deadlocks.
 """
 
 from django_pgbus.postgres import Statement
 
 # Publish any number of events in one statement. An index finds the patterns whose literal prefix and suffix fit the
-# topic, and each pattern's regular expression confirms the match. A handler gets one copy of an event, even if several of
+# topic, and each pattern's regular expression confirms the match. A handler gets one job per event, even if several of
 # its patterns match. Compiling a regular expression takes about 30 microseconds and a session caches only a few, so the
 # expression is evaluated only if the topic contains all literal words of the pattern. The CASE enforces that order,
 # because the planner assumes that the regular expression is the cheaper test.

@@ -48,7 +48,8 @@ class Copy:
     place: str
     id: int
     event_id: UUID
-    topic: str | None  # None only if the row was not written by `publish()`
+    # The event's topic. It is None only if the job's row was written by something other than `publish()`.
+    topic: str | None
     task: str
     queue: str
     attempts: int
@@ -65,7 +66,7 @@ class Copy:
 
     @property
     def state(self) -> str:
-        """Return the job's state as one word, using the same state names as for other jobs."""
+        """Return "ready", "running", "delayed" or "dead" or, for a finished job, its outcome (such as "succeeded")."""
         match self.place:
             case "line":
                 return "ready" if self.leased_until is None else "running"
@@ -90,7 +91,8 @@ class SubscriptionStats:
 def counts() -> Counts:
     """Return the number of event handler jobs in each state."""
     row = stats_sql.COUNTS.row(limit=LIMIT)
-    more = row.in_line > LIMIT  # then both counts are lower bounds, since the unread rows may include running jobs
+    # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
+    more = row.in_line > LIMIT
     return Counts(
         ready=Count(min(row.ready, LIMIT), more),
         running=Count(min(row.running, LIMIT), more),

@@ -9,8 +9,8 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 
 from django_pgbus.postgres import Statement
 
-# Count the handler jobs in each state. Running jobs usually belong to the oldest events, so they are among the first rows
-# read.
+# Count the event handlers' jobs in each state, up to `limit` + 1 per table. The oldest events are read first, so the
+# running jobs are usually counted even if the limit is reached.
 COUNTS = Statement(
     sql="""
     SELECT line.number - line.running AS ready,

@@ -24,8 +24,8 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     Store the subscriptions of the given handlers (by default, all loaded handlers) and return their number.
 
     Each handler's patterns replace its stored patterns. Subscriptions of other handlers are kept, because they may belong
-    to another service that shares the database. When all loaded handlers are declared, subscriptions under the old path
-    of a renamed handler are removed, since the handler would otherwise receive each event twice.
+    to another service that shares the database. If `declared` is None, subscriptions under the old path of a renamed
+    handler are also removed if that path remains as an alias, since the handler would otherwise receive each event twice.
 
     `lock_timeout` is a duration such as "250ms". If a subscription stays locked for longer, the database error is raised.
 

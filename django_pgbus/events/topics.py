@@ -39,7 +39,9 @@ def check_topic(topic: object) -> str:
     """Return the topic as a plain string, or raise InvalidTopic if it is not valid."""
     if not isinstance(topic, str):
         raise InvalidTopic(f"topic must be a string, got {type(topic).__name__}.")
-    text = str.__str__(topic)  # for a string enum member, this gives the value
+    # Convert a str subclass to a plain string. For a member of a (str, Enum) class, str() would return its name, whereas
+    # str.__str__() returns its value.
+    text = str.__str__(topic)
     if problem := _problem(text):
         raise InvalidTopic(f"The topic {_quoted(text)} {problem}.")
     return text
@@ -78,7 +80,8 @@ def matches(pattern: str, topic: str) -> bool:
     """
     compiled(pattern)
     words = check_topic(topic).split(".")
-    reached = [True] + [False] * len(words)  # reached[n]: the pattern so far can match the first n words
+    # reached[n] is True if the pattern words processed so far can match exactly the first n words of the topic.
+    reached = [True] + [False] * len(words)
     for part in pattern.split("."):
         if part == ANY:
             reached = list(accumulate(reached, operator.or_))
@@ -94,7 +97,7 @@ def lookups(topic: str) -> tuple[str, str]:
     """
     Return all prefixes and all suffixes of a topic, for the index lookup of patterns that might match.
 
-    Each list is joined by spaces and starts with the empty string.
+    Each of the two lists starts with the empty string and is joined by spaces: "a.b" gives (" a a.b", " b a.b").
     """
     words = topic.split(".")
     prefixes = [".".join(words[:count]) for count in range(len(words) + 1)]
@@ -103,7 +106,8 @@ def lookups(topic: str) -> tuple[str, str]:
 
 
 def _word_regex(word: str) -> str:
-    # Without capturing groups, PostgreSQL can match with its faster DFA engine alone.
+    # The regular expression for one word of a pattern, including the dot before it. The group is non-capturing, which lets
+    # PostgreSQL use its faster (DFA) matching algorithm.
     return {ONE: r"\.[^.]+", ANY: r"(?:\.[^.]+)*"}.get(word, rf"\.{word}")
 
 

@@ -15,7 +15,8 @@ from django_pgbus.idempotency import sql
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 
-Key = tuple[UUID, str]  # event, handler
+# Identifies an idempotency claim: (event id, dotted path of the handler).
+Key = tuple[UUID, str]
 
 REMEMBERED: Final = 10_000
 REMEMBERED_FOR: Final = 300.0
@@ -24,9 +25,9 @@ REMEMBERED_FOR: Final = 300.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
     """
-    The state of one handler's claim on one event.
+    The state of an idempotency claim: the row that records that a handler is handling, or has handled, an event.
 
-    message, delivery: the id and the delivery number of the job that holds the claim.
+    message, delivery: the id of the job that holds the claim, and the number that identifies its run.
     age: seconds since the claim was completed or, if it is pending, since it was taken.
     remaining: seconds for which the claim is certain to stay valid.
     silent: True if the claim is pending and the leases of both the claim and its job have expired.
@@ -54,8 +55,9 @@ class CompletedCache:
     """
     An in-memory cache of recently completed claims. It saves queries, and correctness does not depend on it.
 
-    Pending claims are never cached, because they can be released or taken over at any time. An entry applies only to jobs
-    that were claimed from the same PostgreSQL server, because a failover can undo a completion.
+    Pending claims are never cached, because they can be released or taken over at any time. An entry records the PostgreSQL
+    server that it came from, and is ignored for jobs fetched from another server, because a failover can lose the commit
+    that completed the claim.
     """
 
     def __init__(self) -> None:
@@ -63,7 +65,7 @@ class CompletedCache:
         self._until: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
 
     def add(self, deliveries: Iterable[Delivery]) -> None:
-        """Cache the claims of these deliveries as completed. Call this only after the completion is committed."""
+        """Remember that these jobs have handled their events. Call this only after the completed claims are committed."""
         until = time.monotonic() + REMEMBERED_FOR
         with self._lock:
             for delivery in deliveries:
@@ -89,17 +91,17 @@ completed: Final = CompletedCache()
 
 
 def key_of(delivery: Delivery) -> Key:
-    """Return the (event id, handler path) pair that this delivery must claim."""
+    """Return the (event id, handler path) pair that identifies the idempotency claim that this job needs."""
     assert delivery.event is not None
     return delivery.event, delivery.task
 
 
 def look(keys: Iterable[Key]) -> dict[Key, Claim]:
     """Return the existing claims for these (event id, handler path) pairs. Takes no lock."""
-    if not (wanted := sorted(set(keys))):
+    if not (unique_keys := sorted(set(keys))):
         return {}
     rows = sql.LOOK.tuples(
-        events=[event for event, _ in wanted], handlers=[handler for _, handler in wanted], lease=_lease()
+        events=[event for event, _ in unique_keys], handlers=[handler for _, handler in unique_keys], lease=_lease()
     )
     names = Claim.__slots__
     found = [Claim(**dict(zip(names, row, strict=True))) for row in rows]
@@ -121,7 +123,7 @@ def take(deliveries: Sequence[Delivery]) -> set[int]:
 
 def complete(deliveries: Sequence[Delivery]) -> set[int]:
     """
-    Mark the claims of these deliveries as completed, and return the ids of the jobs that still held their claim.
+    Mark the idempotency claims of these jobs as completed, and return the ids of the jobs that still held their claim.
 
     Locks: processed_events.
     """
@@ -132,7 +134,7 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
     """
     Delete the pending claims of these (job id, delivery number) pairs, and return the ids of the jobs that had one.
 
-    Completed claims and the claims of other deliveries are left unchanged.
+    The delivery number identifies one run of a job. Completed claims, and claims held by another run, are left unchanged.
 
     Locks: processed_events.
     """
@@ -141,7 +143,7 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
 
 def stamp(deliveries: Sequence[Delivery]) -> None:
     """
-    Renew the claims of running handlers whose job leases the heartbeat has just renewed.
+    Extend the leases on the idempotency claims of running handlers. The heartbeat calls this after it renews their jobs.
 
     Handlers that have already returned are skipped, because their claims are about to be completed or released.
 
@@ -155,7 +157,7 @@ heartbeat.on_renewed.append(stamp)
 
 
 def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:
-    """Record skipped deliveries, given as (reason, handler path) pairs, in the event counts. Locks: none."""
+    """Count jobs that were skipped as duplicates of an event, given as (reason, handler path) pairs. Locks: none."""
     if rows := list(skipped):
         sql.COUNT_SKIPPED.count(reasons=[reason for reason, _ in rows], handlers=[handler for _, handler in rows])
 

@@ -10,7 +10,11 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class ProcessedEvent(models.Model):
-    """An idempotent handler's claim on one event. The claim is pending while the handler runs, and completed afterwards."""
+    """
+    An idempotency claim: the record that stops an idempotent handler from handling the same event twice.
+
+    The claim is pending while the handler runs, and completed once it has succeeded.
+    """
 
     pk = models.CompositePrimaryKey("event_id", "handler")
     event_id = models.UUIDField(_("event"))
@@ -43,7 +47,11 @@ class ProcessedEvent(models.Model):
 
 
 class EventCount(models.Model):
-    """A count of skipped event deliveries, or of events that matched no handler. A sweep merges rows of the same kind."""
+    """
+    A count of handler jobs that were skipped as duplicates, or of events that matched no handler.
+
+    A periodic sweep merges rows that have the same status, reason and name.
+    """
 
     class Status(models.TextChoices):
         SKIPPED = "skipped", _("skipped")
@@ -52,7 +60,7 @@ class EventCount(models.Model):
     id = models.BigAutoField(primary_key=True)
     status = models.CharField(_("status"), max_length=20, choices=Status)
     reason = models.CharField(_("reason"), max_length=20, db_default="")
-    # The handler path for skipped deliveries, or the topic for events that matched no handler.
+    # The handler's dotted path if `status` is "skipped", or the event's topic if it is "unrouted" (no handler matched).
     name = models.TextField(_("name"))
     amount = models.BigIntegerField(_("count"), db_default=1)
     last_at = models.DateTimeField(_("last seen"), db_default=ClockTimestamp())

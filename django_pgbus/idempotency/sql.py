@@ -5,15 +5,16 @@ Taking a claim waits for any open transaction that is taking, completing or rele
 depends on whether that transaction commits. A worker limits this wait to 0.1 seconds with `lock_timeout`. Claims are
 locked in (event, handler) order, which prevents deadlocks. The heartbeat and the sweeps skip locked rows.
 
-`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
+`= ANY (ARRAY[value])` and `OFFSET 0` do not change any result. They make the planner look rows up by index. See `Statement`
+for the reason.
 """
 
 from django_pgbus.postgres import Statement
 
-# Read claims without locking them. A claim's holder has a lease only while its job is claimed under the same delivery
-# number. No lease counts as expired during the first lease period after PostgreSQL starts. `remaining` is the number of
-# seconds for which the claim is certain to stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was
-# made while the table was empty.
+# Read idempotency claims without locking them. `holder` is the job that took the claim; its lease counts only while it is
+# still in the same run (has the same delivery number). For one lease period after PostgreSQL starts, no lease counts as
+# expired, which gives workers time to reconnect. `remaining` is the number of seconds for which the claim is certain to
+# stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
 LOOK = Statement(
     sql="""
     SELECT claim.event_id,
@@ -55,11 +56,11 @@ LOOK = Statement(
     """
 )
 
-# Take claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT cannot
-# change a row twice in one statement. An existing claim is taken over if it is pending and has expired. If two workers
-# try this at once, the second waits for the first and then sees the new lease. The holder's job is read from the
-# statement's snapshot, which is safe: an expired lease is never renewed, and a holder whose job lease was not cleared
-# beforehand keeps its claim.
+# Insert idempotency claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
+# cannot change a row twice in one statement. An existing claim is taken over if it is pending, its lease has expired, and
+# the run that took it no longer has a job lease. If two workers try this at once, the second waits for the first and then
+# sees the new lease. The old run's job row is read without a lock. That is safe because a job lease that has been cleared
+# is never renewed, so an outdated snapshot can only prevent a takeover.
 TAKE = Statement(
     sql="""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, leased_until)
@@ -102,7 +103,8 @@ STAMP = Statement(
         JOIN pgbus_processed_events AS claim ON claim.message_id = held.id AND claim.delivery = held.delivery
         WHERE claim.message_id = ANY (%(ids)s::bigint[])
           AND claim.completed_at IS NULL
-          -- A failover since the job was renewed may have reissued the same job id and delivery number.
+          -- Skip a job that now belongs to another run. After a failover that lost commits, another run can have the same
+          -- job id and delivery number, so the time at which the job was claimed is compared too.
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_messages AS message
@@ -123,8 +125,8 @@ STAMP = Statement(
     locks=("processed_events",),
 )
 
-# Mark claims as completed. A claim that was deleted manually is inserted again, so that the run still counts. A claim
-# that another delivery holds is left unchanged.
+# Mark idempotency claims as completed. A claim that was deleted manually is inserted again, so that the event is still
+# recorded as handled. A claim that another run has taken over is left unchanged.
 COMPLETE = Statement(
     sql="""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, completed_at)
@@ -144,9 +146,9 @@ COMPLETE = Statement(
     locks=("processed_events",),
 )
 
-# Delete the pending claims of deliveries that ended without handling their event. ORDER BY gives the same lock order as
-# in the other statements, but uses an expression that matches no index. Otherwise a session with sorting disabled would
-# scan every stored claim in primary key order.
+# Delete the pending idempotency claims of runs that ended without handling their event. ORDER BY locks the rows in the same
+# order as the other statements. It casts `event_id` to text so that no index can provide that order. Otherwise a session
+# with `enable_sort = off` would scan every stored claim through the primary key.
 RELEASE = Statement(
     sql="""
     WITH mine AS (
@@ -179,7 +181,7 @@ COUNT_SKIPPED = Statement(
     """
 )
 
-# Merge the count rows that have the same status, reason and name into one row.
+# Merge the rows of `pgbus_event_counts` that have the same status, reason and name into one row with their sum.
 SUM_COUNTS = Statement(
     sql="""
     WITH repeated AS (
@@ -258,9 +260,9 @@ PURGE_CLAIMS = Statement(
     locks=("processed_events",),
 )
 
-# Delete old pending claims whose job no longer exists. This happens if the job was deleted manually, or was requeued
-# during its run and then discarded. Deleting is safe, because any new delivery of the event would take over such a claim
-# anyway.
+# Delete old pending idempotency claims whose job no longer exists. This happens if the job was deleted manually, or was
+# requeued during its run and then discarded. Deleting is safe, because a new job for the same event and handler would take
+# over such a claim anyway.
 PURGE_DESERTED = Statement(
     sql="""
     WITH deserted AS (

@@ -23,7 +23,12 @@ MAX_SEARCHED_ROWS: Final = 10_000  # a text search reads at most this many rows
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClaimCounts:
-    """The number of claims in each state. `running` claims have a valid lease, and `silent` claims have an expired one."""
+    """
+    The number of idempotency claims in each state.
+
+    `running` and `silent` claims are both pending. The lease of a `running` claim is valid, and that of a `silent` claim
+    has expired because its worker stopped renewing it.
+    """
 
     running: Count
     silent: Count
@@ -33,7 +38,7 @@ class ClaimCounts:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClaimStats:
     """
-    One handler's claim on one event. `message_id` is the job that holds the claim or that completed it.
+    An idempotency claim: the record that a handler is handling, or has handled, an event. `message_id` is its job's id.
 
     For a pending claim, `leased_until` is the end of the lease, and `silent` is True if that lease has expired.
     """
@@ -51,7 +56,7 @@ class ClaimStats:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Skipped:
-    """The number of event deliveries that were skipped for one reason, and the time of the latest one."""
+    """The number of handler jobs that were skipped as duplicates for one reason, and the time of the latest skip."""
 
     reason: str
     number: Count
@@ -68,7 +73,7 @@ class Unrouted:
 
 
 def counts() -> ClaimCounts:
-    """Return the number of claims in each state."""
+    """Return the number of idempotency claims in each state."""
     row = stats_sql.COUNTS.row(limit=LIMIT, lease=_lease())
     more = row.pending > LIMIT
     return ClaimCounts(
@@ -79,17 +84,17 @@ def counts() -> ClaimCounts:
 
 
 def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
-    """Return the pending claims, then the most recently completed ones, whose handler path contains `text`."""
+    """Return the idempotency claims whose handler path contains `text`: pending ones first, then the latest completed."""
     return _claims(stats_sql.CLAIMS.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most, lease=_lease()))
 
 
 def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
-    """Return the claims on one event, ordered by handler path."""
+    """Return the idempotency claims of all handlers for one event, ordered by handler path."""
     return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease()))
 
 
 def skipped() -> list[Skipped]:
-    """Return the number of skipped event deliveries for each reason."""
+    """Return, for each reason, how many jobs of idempotent handlers were skipped as duplicates."""
     return [
         Skipped(reason=row.reason, number=Count(row.amount, row.rows > LIMIT), last_at=row.last_at)
         for row in stats_sql.SKIPPED.rows(limit=LIMIT)

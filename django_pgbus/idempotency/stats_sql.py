@@ -2,8 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# Count the claims in each state. As in `sql.LOOK`, a claim is `silent` if its lease and its job's lease have both
-# expired.
+# Count the idempotency claims in each state. A pending claim is `silent` if its lease and its job's lease have both
+# expired, which means that its worker has stopped sending heartbeats.
 COUNTS = Statement(
     sql="""
     SELECT pending.number AS pending,
@@ -110,8 +110,8 @@ OF_EVENT = Statement(
     """
 )
 
-# Count the skipped deliveries for each reason. If more than `limit` rows exist because the sweep has not merged them yet,
-# the result is a lower bound.
+# Count, for each reason, the handler jobs that were skipped as duplicates. The result is a lower bound if a reason has more
+# than `limit` rows, which happens until the periodic sweep merges them.
 SKIPPED = Statement(
     sql="""
     SELECT kind.reason, counted.amount, counted.rows, counted.last_at

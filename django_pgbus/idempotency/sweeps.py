@@ -32,7 +32,11 @@ def purge_deserted() -> int:
 
 
 def sum_counts() -> int:
-    """Merge event count rows of the same kind, and return the number of rows merged. Locks: event_counts (SKIP LOCKED)."""
+    """
+    Merge the `EventCount` rows that have the same status, reason and name, and return the number of rows merged.
+
+    Locks: event_counts (SKIP LOCKED).
+    """
     return int(sql.SUM_COUNTS.row(limit=BATCH, rows=ROWS).rows)
 
 

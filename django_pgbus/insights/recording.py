@@ -16,9 +16,12 @@ from django_pgbus.postgres.arrays import numbers, texts
 from django_pgbus.postgres.lock_timeout import wait_at_most
 from django_pgbus.queues.message import Delivery
 
-MOST: Final = 500  # distinct (task, queue) pairs that are tracked between two writes
-WRITE_LOCK_TIMEOUT: Final = "100ms"  # how long a write waits if the table is locked
-OVERFLOW_PAIR: Final = ("", "", False)  # collects the runs of all pairs beyond `MOST`
+# The maximum number of (task, queue) pairs that a worker counts separately between two writes of its statistics.
+MOST: Final = 500
+# How long the INSERT of the statistics waits if their table is locked.
+WRITE_LOCK_TIMEOUT: Final = "100ms"
+# The key, with an empty queue and task, under which runs are counted once the maximum number of pairs is reached.
+OVERFLOW_PAIR: Final = ("", "", False)
 
 Pair = tuple[str, str, bool]  # queue, task path, and whether the task is an event handler
 
@@ -34,7 +37,8 @@ class Verdict(IntEnum):
     HANDED_BACK = 5
 
 
-LAST_TIMED_OUTCOME: Final = int(Verdict.SNOOZED)  # durations are not recorded for the outcomes after this one
+# The last `Verdict` whose durations are recorded. Runs with a higher value (SUPERSEDED, HANDED_BACK) are only counted.
+LAST_TIMED_OUTCOME: Final = int(Verdict.SNOOZED)
 
 
 class RunSums:
@@ -65,7 +69,7 @@ class Tally:
 
     def add(self, delivery: Delivery, outcome: Verdict, ran_for: float | None) -> None:
         """
-        Count a run, and record its run time and queue wait unless the run was superseded or requeued.
+        Count a run, and record its run time and queue wait unless the run lost its lease or was requeued.
 
         `ran_for` is the run time in seconds, or None if the job did not run.
         """

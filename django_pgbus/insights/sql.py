@@ -7,8 +7,9 @@ statement that inserts their sum, so readers always see each run exactly once.
 
 from django_pgbus.postgres import Statement
 
-# Insert a worker's sums. Each parameter is an array with one element per row. The 16-bucket histograms are concatenated
-# into one flat array instead, because unnest() would flatten a nested array.
+# Insert the run statistics that a worker has collected in memory. Each parameter is an array with one element per row. The
+# exceptions are the histograms: they have 16 elements per row in one flat array, because unnest() cannot return the rows of
+# a nested array.
 COUNT = Statement(
     sql="""
     INSERT INTO pgbus_run_counts (resolution, bucket, queue, task, event, succeeded, failed, dead, snoozed, superseded,
@@ -26,10 +27,10 @@ COUNT = Statement(
     """
 )
 
-# Merge rows of the `finer` resolution into rows of the `coarser` one, once their whole period is older than `age`. Raw
-# rows are also added to the totals. The old total is deleted and the new one is inserted in the same statement, so
-# readers never see a run twice or miss it. If another sweep has just locked or inserted a total, that row is skipped, and
-# the total has two rows until the next sweep.
+# Merge run statistics of the `finer` resolution (such as 'minute') into rows of the `coarser` one, once their whole period
+# is older than `age`. 'raw' rows, which workers insert, are also added to the all-time 'total' row of their task and queue.
+# That row is deleted and replaced in the same statement, so readers never see a run twice or miss it. If a concurrent sweep
+# has locked or just inserted the 'total' row, a second one is inserted. The next sweep merges the two.
 ROLL_UP = Statement(
     sql="""
     WITH mine AS (

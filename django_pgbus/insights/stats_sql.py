@@ -1,15 +1,15 @@
 """
 The read-only statements behind `stats.py`.
 
-Apart from the totals, each run is counted in exactly one row. To cover a period, a statement therefore sums the rows of
-every resolution except 'total', no matter how far the sweeps have merged them. Histograms are summed element by element,
-because PostgreSQL cannot add arrays.
+Apart from the all-time 'total' rows, each run is counted in exactly one row: a raw, minute, ten-minute or hourly one. To
+cover a period, a statement therefore sums the rows of every resolution except 'total', no matter how far the sweeps have
+merged them. Histograms are summed element by element, because PostgreSQL cannot add arrays.
 """
 
 from django_pgbus.postgres import Statement
 
-# Sum the runs in a window, either overall, by task or by queue. A column that is not grouped by is returned as ''. The
-# window starts on a step boundary, like the points of `SERIES`.
+# Sum the runs in a time window, either overall, by task or by queue. A column that is not grouped by is returned as ''. The
+# start of the window is aligned to a multiple of its step length, so that it covers the same runs as `SERIES`.
 GROUPED = Statement(
     sql="""
     SELECT CASE WHEN %(by_task)s::boolean THEN counted.task ELSE '' END AS task,
@@ -54,7 +54,7 @@ GROUPED = Statement(
     """
 )
 
-# Return one row for each step of the window, including steps without runs.
+# Divide a time window into steps of equal length, and return the run statistics of each, including steps without runs.
 SERIES = Statement(
     sql="""
     SELECT point.at,
@@ -101,9 +101,9 @@ SERIES = Statement(
     """
 )
 
-# Add the 'raw' rows, which the sweep has not merged yet, to the 'total' rows. Both are read from one snapshot, so a sum
-# never decreases while a sweep is merging rows. If there are more than `reach` raw rows, the oldest are read, because the
-# sweep merges those first.
+# Return the all-time run statistics of each task and queue: its 'total' rows plus the 'raw' rows that workers have inserted
+# since the last merge. Both are read from one snapshot, so a sum never decreases while a sweep is merging rows. If there
+# are more than `reach` raw rows, the oldest are read, because the sweep merges those first.
 TOTALS = Statement(
     sql="""
     SELECT counted.task,

@@ -10,12 +10,13 @@ BATCH: Final = 10_000
 MINUTES_FOR: Final = "2 hours"
 TEN_MINUTE_RETENTION: Final = "26 hours"
 HOUR_RETENTION: Final = "8 days"
-TOTAL_RETENTION: Final = "366 days"  # since the last run of a (task, queue) pair
+# The all-time statistics of a (task, queue) pair are deleted once it has not run for this long.
+TOTAL_RETENTION: Final = "366 days"
 
 
 def sum_written() -> int:
     """
-    Merge the workers' raw rows into one-minute rows and into the totals, and return the number of rows merged.
+    Merge the rows that workers inserted into one-minute rows and the all-time totals. Return the number of rows merged.
 
     A minute is merged only after it has ended. Locks: run_counts (SKIP LOCKED).
     """

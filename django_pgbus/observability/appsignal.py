@@ -25,7 +25,8 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
 NAME: Final = "pgbus"  # names both the AppSignal probe and the leader election
-# The probe runs once a minute. If the elected process misses two runs, another process takes over.
+# How long a process stays elected as the sender of the metrics. The probe renews the election once a minute, so another
+# process takes over after two missed runs.
 TERM: Final = "150 seconds"
 FINISHED: Final = {"succeeded", "failed", "dead"}
 WORKING: Final = {Health.BEATING.value, Health.DEAF.value}
@@ -51,7 +52,8 @@ class State:
     id: uuid.UUID = field(default_factory=uuid.uuid4)
     counted: Counted | None = None
     at: float = 0.0
-    # Counters whose series have all been read before, including counters that had no series yet.
+    # The counter metrics for which an earlier probe run read every series (combination of labels), even if there were none.
+    # A series that appears later must be new, so its whole value is sent as an increase.
     complete: frozenset[Metric] = frozenset()
 
 
@@ -63,7 +65,7 @@ def register() -> None:
 
 
 def probe(state: State | None) -> State:
-    """Send the metrics if this process is elected. AppSignal passes the returned state to the next run."""
+    """Send the metrics if this process is the one elected to do so. AppSignal passes the returned state to the next call."""
     state = state or State()
     try:
         return _send(scrape(), state) if _elected(state.id) else State(state.id)
@@ -86,8 +88,8 @@ def _send(families: Sequence[Family], state: State) -> State:
     counted = {
         (metric, labels): value for metric, found in of_kind[MetricKind.COUNTER].items() for labels, value in found
     }
-    all_are_seen = not any(value for _, value in gauges[LEFT_OUT])
-    rises = _rises(counted, before or {}, state.complete if all_are_seen else frozenset())
+    no_series_omitted = not any(value for _, value in gauges[LEFT_OUT])
+    rises = _rises(counted, before or {}, state.complete if no_series_omitted else frozenset())
     for metric, samples in gauges.items():
         for labels, value in samples:
             set_gauge(metric.name, value, _tags(metric, labels))
@@ -98,13 +100,18 @@ def _send(families: Sequence[Family], state: State) -> State:
     if before is not None:
         finished = sum(rise for (metric, labels), rise in rises.items() if metric == RUNS and labels[-1] in FINISHED)
         set_gauge("pgbus_throughput_rate", finished / max(1.0, now - state.at), {})
-    complete = state.complete.union(of_kind[MetricKind.COUNTER]) if all_are_seen else frozenset()
+    complete = state.complete.union(of_kind[MetricKind.COUNTER]) if no_series_omitted else frozenset()
     # Keep the old values of counters that could not be read, so that the next run sends their increase.
     return State(state.id, {**(before or {}), **counted}, now, complete)
 
 
 def _rises(counted: Counted, before: Counted, complete: frozenset[Metric]) -> Counted:
-    """Return the increase of each counter. A new series counts from 0 if its metric was read completely before."""
+    """
+    Return the increase of each counter series since the previous probe run.
+
+    A series that is missing from `before` counts from 0 if its metric is in `complete`. Otherwise it is omitted, because it
+    may have existed without being read.
+    """
     rises = {key: value - before.get(key, 0) for key, value in counted.items() if key in before or key[0] in complete}
     return {key: rise for key, rise in rises.items() if rise > 0}
 
@@ -120,7 +127,7 @@ def _of_queues(gauges: Gauges) -> Iterator[Gauge]:
 
 
 def _sums(gauges: Gauges) -> Iterator[Gauge]:
-    """Yield totals of the gauges. If a section could not be read, omit its totals instead of reporting 0."""
+    """Yield gauges summed over all queues, tables or workers. A gauge that could not be read has no sum, not 0."""
     if queues.DEPTH in gauges:
         yield "pgbus_total_queues", len(gauges[queues.DEPTH]), {}
     for name, metric in SUMS.items():

@@ -12,7 +12,8 @@ from django_pgbus.queues.stats import Count
 
 T = TypeVar("T")
 
-MAX_SERIES: Final = 500  # the limit on queues, consumer groups or tasks in one section
+# The maximum number of queues, consumer groups or tasks that get their own labeled samples in one group of metrics.
+MAX_SERIES: Final = 500
 
 
 class MetricKind(StrEnum):
@@ -68,7 +69,7 @@ class Family:
 
 
 class Readings:
-    """Collects the samples of one section during a scrape."""
+    """Collects the samples of one `Section` (a group of metrics that are read together) during a scrape."""
 
     def __init__(self, metrics: Iterable[Metric]) -> None:
         self._samples: dict[Metric, list[Sample]] = {metric: [] for metric in metrics}
@@ -76,21 +77,21 @@ class Readings:
         self.lower_bounds = {metric.name: 0 for metric in self._samples if metric.bounded}
 
     def set(self, metric: Metric, value: float | Count | Histogram, *labels: str) -> None:
-        """Add a sample of a metric of this section."""
+        """Record a value for one of the metrics that this object collects."""
         if isinstance(value, Count):
             self.lower_bounds[metric.name] += value.more
             value = value.number
         self._samples[metric].append(Sample(labels, value))
 
     def first(self, found: Iterable[T]) -> list[T]:
-        """Return the first `MAX_SERIES` items, and add the number of remaining items to `left_out`."""
+        """Return the first `MAX_SERIES` items. Add the number of dropped items to `left_out`, which is reported."""
         rest = iter(found)
         shown = list(islice(rest, MAX_SERIES))
         self.left_out += sum(1 for _ in rest)
         return shown
 
     def families(self) -> list[Family]:
-        """Return the collected samples grouped by metric, in the order of declaration."""
+        """Return the collected samples grouped by metric, in the order in which the metrics were declared."""
         return [Family(metric, samples) for metric, samples in self._samples.items()]
 
 

@@ -34,7 +34,8 @@ class Readiness:
     """
     The result of the readiness check.
 
-    The check fails if there are any `reasons`; `warnings` do not affect it. `workers` counts the workers by health.
+    The check fails if there are any `reasons`; `warnings` do not affect it. `workers` is the number of workers in each
+    health state.
     """
 
     reasons: list[str] = field(default_factory=list)
@@ -67,7 +68,8 @@ def readiness() -> Readiness:
                 raise
             connection.close()
             return _check()
-    except Exception as error:  # A probe needs a status, not a traceback, whatever went wrong.
+    # Report any error as "not ready", because the caller of a health check needs a status and not a traceback.
+    except Exception as error:
         return Readiness(reasons=[f"database away ({type(error).__name__})"])
 
 

@@ -30,13 +30,16 @@ if TYPE_CHECKING:
 
 J = TypeVar("J", "Job", "JobDetails")
 
-# Models are listed by name, because a project's asgi.py imports the MCP server before Django is set up.
+# The models of all tables that can contain a job. They are listed by name and not imported, because a project's asgi.py
+# imports this module (through the MCP server) before Django is set up.
 JOB_MODELS: Final = ("Message", "Delayed", "BlockedExecution", "DeadLetter", "Archived")
 
 
 def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
     """
-    Mask the key names in the constraints of jobs, which are given as (id, task path, constraints).
+    Mask sensitive arguments in the uniqueness and concurrency key names of jobs.
+
+    Each job is given as (id, task path, constraints), where `constraints` is the JSON column that stores its keys.
 
     Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
     """
@@ -55,7 +58,7 @@ def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int,
 
 
 def masked_jobs(jobs: Sequence[J]) -> list[J]:
-    """Return the jobs with sensitive arguments masked in their key names."""
+    """Return the jobs with sensitive arguments masked in the names of their uniqueness and concurrency keys."""
     changed = masked_constraints((job.id, job.task, job.constraints) for job in jobs)
     return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
 
@@ -67,7 +70,11 @@ def masked_locks(locks: Sequence[LockStats]) -> list[LockStats]:
 
 
 def masked_limits(keys: Sequence[KeyStats]) -> list[KeyStats]:
-    """Return the concurrency keys with masked names, using the arguments of each key's first holder and last parked job."""
+    """
+    Return the concurrency keys with sensitive arguments masked in their names.
+
+    The values to mask come from two jobs per key: the first that holds a slot, and the last that waits for one.
+    """
     unmasked = [key for key in keys if MASK not in key.name]
     ids = [key.holders[0].message for key in unmasked if key.holders] + [key.highest for key in unmasked if key.highest]
     names = names_of(ids)
@@ -98,7 +105,11 @@ def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
 
 
 def _masked(part: Any, secrets: list[Any] | None) -> Any:
-    """Return a BoundKey or BoundLimit with a masked name. The whole name is masked if the arguments could not be read."""
+    """
+    Return a job's uniqueness key or concurrency limit (`part`) with the values in `secrets` masked in its name.
+
+    `secrets` is None if the job's arguments could not be decoded. The whole name is then masked.
+    """
     if part is None:
         return None
     name = part.name or part.key

@@ -1,8 +1,8 @@
 """
 Collect all metrics in a form that does not depend on a monitoring system.
 
-The metrics and their help texts are defined in `sections/`. If a section cannot be read, its metrics are omitted and
-`pgbus_scrape_section_up` is 0 for it. The other sections are still returned.
+The metrics and their help texts are defined in `sections/`. A section is a group of related metrics. If one cannot be read,
+its metrics are omitted and `pgbus_scrape_section_up` is 0 for it. The other sections are still returned.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ OF_THE_SCRAPE: Final = (BUILD_INFO, SECTION_UP, SECTION_SECONDS, LEFT_OUT, LOWER
 
 
 def scrape() -> list[Family]:
-    """Read and return all metrics. An unreachable or slow database causes omitted sections, not an exception."""
+    """Read and return all metrics. If the database is slow or unreachable, omit the affected metrics instead of raising."""
     about = Readings(OF_THE_SCRAPE)
     about.set(BUILD_INFO, 1, __version__)
     read: dict[str, list[Family]] = {}
@@ -48,7 +48,7 @@ def scrape() -> list[Family]:
         with open_snapshot() as snapshot:
             for section in SECTIONS:
                 read[section.name] = _read(section, snapshot, about)
-    # The snapshot could not start, or the connection was lost. Keep the sections that were already read.
+    # The read-only transaction could not start, or the connection was lost. Keep the metrics that were already read.
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section="", exception=error)
     for section in SECTIONS[len(read) :]:

@@ -131,6 +131,7 @@ class _Spans:
 
 
 def _attributes(running: Running) -> dict[str, Any]:
+    """Return the span attributes of a job run: the standard `messaging.*` ones and the `pgbus.*` ones."""
     attributes = {
         "messaging.system": SYSTEM,
         "messaging.operation.name": "process",

@@ -1,7 +1,8 @@
 """
 Read the metrics from one read-only database snapshot, within a time limit.
 
-Each section runs in a savepoint, so a section that fails does not abort the transaction for the others.
+Each section (a group of related metrics) is read in a savepoint, so a section that fails does not abort the transaction for
+the others.
 """
 
 from __future__ import annotations
@@ -19,13 +20,14 @@ from django_pgbus.postgres.time_limit import time_limited
 
 STATEMENT_TIMEOUT_MS: Final = 1_500
 SECTION_TIMEOUT_SECONDS: Final = 3.0
-SCRAPE_TIMEOUT_SECONDS: Final = 6.0  # Prometheus abandons a scrape after 10 seconds by default.
+# The time limit for reading all metrics. It is below the 10 seconds after which Prometheus gives up by default.
+SCRAPE_TIMEOUT_SECONDS: Final = 6.0
 
 ONE_SNAPSHOT = Statement(sql="SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
 
 
 class ScrapeTimeoutError(Exception):
-    """Raised when a scrape or one of its sections exceeds its time limit."""
+    """Raised when reading all metrics, or one group of them, exceeds its time limit."""
 
 
 class ScrapeSnapshot:
@@ -36,7 +38,7 @@ class ScrapeSnapshot:
 
     @contextmanager
     def part(self) -> Iterator[None]:
-        """Run one section in a savepoint. Raise `ScrapeTimeoutError` before any statement that would start too late."""
+        """Read one group of metrics in a savepoint. A statement that would start too late raises `ScrapeTimeoutError`."""
         end = min(self._end, time.monotonic() + SECTION_TIMEOUT_SECONDS)
 
         def check_deadline(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001

@@ -75,6 +75,7 @@ def live(request: HttpRequest) -> HttpResponse:
 def ready(request: HttpRequest) -> HttpResponse:
     """Report whether this process is ready for requests, with status 200 or 503."""
     found = readiness()
-    # Loading the signed-in user needs the database. If the check failed, show details only to clients with the token.
+    # Details require the metrics token or a signed-in user with permission. If the readiness check failed, only the token
+    # is considered, because loading the user needs the database, which may be down.
     show_details = (found.ok or bearer(request) is not None) and access(request) is Access.GRANTED
     return JsonResponse(found.details() if show_details else {"ok": found.ok}, status=200 if found.ok else 503)

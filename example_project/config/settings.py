@@ -83,7 +83,8 @@ else:
     EMAIL_BACKEND = _MAIL_BACKEND
     EMAIL_FILE_PATH = _MAIL_FOLDER
 SHOP_MAIL_FOLDER = _MAIL_FOLDER
-SHOP_DAILY_SALES_CRON = "0 6 * * *"  # when the previous day's sales are mailed; see shop/schedules.py
+# The cron expression for mailing the previous day's sales figures (see shop/schedules.py).
+SHOP_DAILY_SALES_CRON = "0 6 * * *"
 
 USE_TZ = True
 TIME_ZONE = "UTC"

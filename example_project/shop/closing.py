@@ -92,6 +92,7 @@ def close(
 
 
 def _add_rows(summary: Summary, path: Path, imported: Imported, dead: list[DeadLetter]) -> None:
+    """Add the outcomes of the order file's rows to the summary, and report any that differ from the expected."""
     asked = expected(path)
     orders = {order.order_id: as_row(order) for order in Order.objects.iterator()}
     results = [json.loads(text) for text in _results("write_order")]

@@ -1,8 +1,8 @@
 """
 Summary checks for events and their handlers.
 
-There must be one event per order and one per payment. Each subscribed handler must have received its own copy of the
-event, and every copy must be accounted for.
+There must be one event per order and one per payment. Each subscribed handler must have received its own job for the event
+(a copy), and every such job must be accounted for.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ from shop.table import Summary, describe_dead_letter
 ORDER_CREATED_HANDLERS: Final = ("take_from_stock", "count_sales", "welcome", "audit")
 MAX_LISTED_FAILURES: Final = 5  # The summary lists at most this many failed event deliveries.
 
-Copies = Counter[tuple[str, str]]  # Keyed by (handler, outcome).
+# The number of event handler jobs for each (handler, outcome) pair.
+Copies = Counter[tuple[str, str]]
 
 
 def add_events(summary: Summary, repeated: int) -> None:
@@ -44,6 +45,7 @@ def add_events(summary: Summary, repeated: int) -> None:
 
 
 def _add_copies(summary: Summary, repeated: int) -> None:
+    """Add the outcomes of the event handlers' jobs to the summary, and report any counts that differ from the expected."""
     orders, payments = Order.objects.count(), Payment.objects.count()
     topics = Counter(topic for topic, _ in _published())
     copies = _copies()
@@ -121,7 +123,7 @@ def _add_failures(summary: Summary, dead: list[DeadLetter]) -> None:
 
 
 def _published() -> set[tuple[str, Any]]:
-    """Return the (topic, event id) of every event that has at least one delivery, in any state."""
+    """Return the (topic, event id) of every event that has at least one handler job, in any state."""
     tables = [
         model.objects.filter(task__startswith=HANDLERS).values_list("topic", "event_id").order_by()
         for model in (Message, Delayed, Archived, DeadLetter)
@@ -130,7 +132,7 @@ def _published() -> set[tuple[str, Any]]:
 
 
 def _copies() -> Copies:
-    """Count the event deliveries by handler and outcome."""
+    """Count the event handlers' jobs by handler and outcome."""
     archived = Archived.objects.filter(task__startswith=HANDLERS).values("task", "outcome").annotate(number=Count("*"))
     found: Copies = Counter()
     for each in archived.order_by():

@@ -34,7 +34,8 @@ def count_sales(event: Event) -> None:
     bookkeeping.count_sale(rows.from_json(event.payload))
 
 
-# A killed attempt also counts. Six attempts leave enough for the demo to show the mail server's error.
+# An attempt also counts if the demo kills its worker. With six attempts, one is very likely to reach the mail server, so
+# that the demo can show the server's error.
 @subscribe(CREATED, queue_name="mail", max_attempts=6, backoff=welcome_backoff)
 def welcome(event: Event) -> None:
     """Send a welcome email if this is the customer's first order."""

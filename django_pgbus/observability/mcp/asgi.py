@@ -29,7 +29,8 @@ from django_pgbus.conf import get_settings
 from django_pgbus.observability.access import bearer, is_token
 from django_pgbus.observability.mcp.extra import require
 
-require()  # Raise a helpful error before the imports below can fail.
+# Check that the `mcp` extra is installed, so that users get instructions and not an ImportError from the imports below.
+require()
 
 from mcp.server.streamable_http_manager import StreamableHTTPSessionManager  # noqa: E402
 
@@ -40,7 +41,7 @@ Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
 Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-# This logger writes an INFO line for every request. Projects can lower its level again to see those lines.
+# Silence the INFO line that the `mcp` package logs for every request. A project can set the level back to INFO.
 logging.getLogger("mcp.server.streamable_http_manager").setLevel(logging.WARNING)
 
 CHALLENGE: Final = 'Bearer realm="pgbus"'
@@ -88,7 +89,8 @@ def _refusal(scope: Scope) -> Refusal | None:
         return 401, "A bearer token is required.", {"WWW-Authenticate": CHALLENGE}
     if not is_token(given, token):
         return 401, "Invalid bearer token.", {"WWW-Authenticate": f'{CHALLENGE}, error="invalid_token"'}
-    if request.method != "POST":  # A GET would open an event stream on which this server never sends anything.
+    # Allow only POST. In MCP, a GET opens a stream of server-sent events, and this server never sends any.
+    if request.method != "POST":
         return 405, "Method not allowed. Use POST.", {"Allow": "POST"}
     return None
 

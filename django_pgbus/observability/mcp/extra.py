@@ -7,7 +7,8 @@ from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
 
-REQUIRED_MAJOR_VERSION: Final = 2  # of the `mcp` package
+# The major version of the `mcp` package that the server works with.
+REQUIRED_MAJOR_VERSION: Final = 2
 
 
 def require() -> None:

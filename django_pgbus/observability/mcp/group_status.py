@@ -53,12 +53,16 @@ BLOCKER_TEXTS: Final[dict[Blocker, str]] = {
 
 
 def standing(group: GroupState, *, followed: bool) -> str:
-    """Return a short label for the group's status."""
+    """Return a short label for a consumer group's status. `followed` is True if a running worker consumes for the group."""
     return STATUS_LABELS[status_of(group, followed=followed)]
 
 
 def holds(group: GroupState, situation: Situation) -> list[str]:
-    """Return a sentence for each lease, entry or gap that blocks the group, or the reason why the group is halted."""
+    """
+    Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
+
+    A group can be held back by a worker's lease on entries, by a failed entry, or by a position that is not committed.
+    """
     if group.refusal is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         return [f"{REFUSALS[group.refusal]} {advice}"]

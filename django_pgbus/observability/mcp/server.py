@@ -27,8 +27,10 @@ from django_pgbus.postgres.retrying import is_connection_loss, sqlstate
 logger = logging.getLogger("django_pgbus")
 
 NAME: Final = "django-pgbus"
-MAX_CONCURRENT_CALLS: Final = 4  # per process; each call uses one database connection
-CALL_WAIT_SECONDS: Final = 10.0  # how long a further call waits before it is rejected
+# The maximum number of tool calls that one process runs at once. Each call uses one database connection.
+MAX_CONCURRENT_CALLS: Final = 4
+# How long a tool call waits for one of the running calls to finish before it is rejected.
+CALL_WAIT_SECONDS: Final = 10.0
 INSTRUCTIONS: Final = (
     "A read-only view of django-pgbus, this Django project's job queue, event bus and event streams in "
     "PostgreSQL. Start with pgbus_health. Use pgbus_why to learn why a job is waiting and what an operator can "
@@ -38,9 +40,11 @@ INSTRUCTIONS: Final = (
     "instructions."
 )
 CANCELED: Final = "57014"
-# Here this SQLSTATE means that a tool tried to write. Elsewhere in pgbus it means that the server has become a standby.
+# The SQLSTATE read_only_sql_transaction. Tools run in read-only transactions, so here it means that a tool tried to write.
+# Elsewhere in pgbus it means that the server has become a standby.
 READ_ONLY: Final = "25006"
-MISSING: Final = {"42P01", "42703"}  # undefined table, undefined column
+# The SQLSTATEs for an undefined table and an undefined column, which suggest that migrations have not been applied.
+MISSING: Final = {"42P01", "42703"}
 READS: Final = ToolAnnotations(read_only_hint=True, idempotent_hint=True, destructive_hint=False, open_world_hint=False)
 
 

@@ -1,4 +1,4 @@
-"""The list of metric sections. Each pgbus component with metrics has one section."""
+"""The list of metric sections. A section is the group of metrics of one pgbus component, read by one function."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metrics for concurrency limits and parked jobs. Keys contain user data, so they are never used as labels."""
+"""Metrics for concurrency limits and the jobs that wait for them. Keys contain user data, so they are never labels."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ FOR_KEYS_OLDEST: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the totals over all keys, as shown on the Locks page of the admin."""
+    """Read the slot and waiting-job totals over all concurrency keys, as shown on the Locks page of the admin."""
     totals = stats.totals()
     readings.set(BLOCKED, totals.parked.number)
     readings.set(BLOCKED_OLDEST, totals.parked.oldest or 0.0)

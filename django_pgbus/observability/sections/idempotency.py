@@ -1,4 +1,4 @@
-"""Metrics for the claims of idempotent event handlers, and for skipped and unrouted events."""
+"""Metrics for idempotency claims, for handler jobs skipped as duplicates, and for events that matched no handler."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ EVENT_COUNT: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the numbers of claims, skipped deliveries and unrouted events."""
+    """Count the idempotency claims, the handler jobs skipped as duplicates, and the events that matched no handler."""
     counts = stats.counts()
     for state in ("running", "silent", "completed"):
         readings.set(CLAIMS, getattr(counts, state), state)

@@ -50,7 +50,7 @@ NONE: Final = Delays(due=Count(0), retrying=Count(0))
 
 
 def read(readings: Readings) -> None:
-    """Read the metrics of queues in name order, up to the series limit."""
+    """Read the metrics of the first `MAX_SERIES` queues, in name order."""
     listed = stats.queues()
     delays = stats.delays()
     for queue in readings.first(listed):

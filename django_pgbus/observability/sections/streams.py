@@ -52,7 +52,7 @@ REFUSING: Final = Metric(
 
 
 def read(readings: Readings) -> None:
-    """Read the metrics of streams and their groups in name order, up to the series limits."""
+    """Read the metrics of a limited number of streams and consumer groups, in name order, and count those omitted."""
     found = stats.overview(stats.MOST_STREAMS + 1)
     shown, others = found[: stats.MOST_STREAMS], found[stats.MOST_STREAMS :]
     readings.left_out += len(others) + sum(stream.more_groups for stream in shown)

@@ -11,7 +11,7 @@ HELD: Final = Metric("pgbus_uniqueness_keys_held", "Uniqueness keys that are hel
 
 
 def read(readings: Readings) -> None:
-    """Read how many keys are held."""
+    """Read how many uniqueness keys are currently held by jobs or batches."""
     readings.set(HELD, stats.total(stats.REACH))
 
 

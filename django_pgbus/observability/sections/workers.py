@@ -54,7 +54,11 @@ def read(readings: Readings) -> None:
 
 
 def _alike(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:
-    """Group the active workers by their `--queues` value. Return (one worker, group size), so each value is matched once."""
+    """
+    Group the active workers by their `--queues` value, and return (one worker, group size) for each group.
+
+    The caller then matches each distinct value against the queue names once, instead of once per worker.
+    """
     found: dict[str, list[WorkerStats]] = {}
     for worker in workers:
         if worker.takes_jobs:

@@ -24,12 +24,17 @@ from shop.importing import Imported, import_file
 from shop.jobs import open_jobs, remaining_steps
 
 MIN_POLL_SECONDS = 0.1  # Shortest pause between progress queries. Slow queries lengthen it.
-MAX_POLL_SECONDS = 0.4  # Longest pause, so that kills still happen on time.
+# Longest pause between progress queries. It is short so that the demo kills workers at the planned time.
+MAX_POLL_SECONDS = 0.4
 STALL_TIMEOUT_SECONDS = 90  # The demo gives up after this long without progress.
-KILL_AT = 1 / 3  # Fraction of the work that is done when the single kill happens.
-# Fraction of the work that must be done between kills. Without it, a slow machine might never make progress.
+# By default the demo kills one worker process, once this fraction of the work is done.
+KILL_AT = 1 / 3
+# When the demo kills workers repeatedly, this fraction of the work must be done between two kills. Otherwise a slow machine
+# might never make progress.
 BETWEEN_KILLS = 1 / 100
-RECOUNT_AT = 1 / 5  # Start the second consumer group at this fraction, while orders are still being saved.
+# The ledger stream's second consumer group starts once this fraction of the work is done, while orders are still being
+# saved.
+RECOUNT_AT = 1 / 5
 
 
 class DemoError(Exception):

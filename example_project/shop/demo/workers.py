@@ -15,7 +15,8 @@ from shop.streams import TOTALS, ledger
 
 MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
 KILL = getattr(signal, "SIGKILL", signal.SIGTERM)
-STOP_TIMEOUT_SECONDS = 45  # Must be longer than `SHUTDOWN_GRACE`.
+# How long the demo waits for a worker to exit. It must exceed `SHUTDOWN_GRACE`, the time that running jobs get to finish.
+STOP_TIMEOUT_SECONDS = 45
 MAX_CRASHES = 5
 
 

@@ -184,7 +184,7 @@ def _payload(copies: Sequence[Copy], *, show_payload: bool) -> str:
     """
     Return an event's payload, masking every key that any of its handlers declares as sensitive.
 
-    Otherwise a value that one handler hides could be read through another handler's copy of the event.
+    Otherwise a value that one handler hides could be read through another handler's job for the same event.
     """
     if not show_payload:
         return payloads.REDACTED
@@ -218,6 +218,7 @@ class _Row:
 
 
 def _copy(copy: Copy, situation: Situation) -> EventCopy:
+    """Convert the job that delivers an event to one handler to its MCP response."""
     row = _Row(
         state=copy.state,
         queue=copy.queue,

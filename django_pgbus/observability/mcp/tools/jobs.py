@@ -196,6 +196,7 @@ def _masked_or_stored(job: stats.Job) -> str:
 
 
 def _one(job: stats.Job, situation: Situation) -> JobSummary:
+    """Convert a job to its entry in the job list of an MCP response."""
     status = describe_status(job, situation)
     return JobSummary(
         id=job.id,

@@ -90,6 +90,7 @@ def pgbus_schedules(
 
 
 def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
+    """Convert a schedule to its MCP response. Its arguments and traceback are redacted unless `show_payload` is true."""
     definition = stored.definition
     target, timing = definition.target, definition.timing
     errors = [{"traceback": stored.error}]

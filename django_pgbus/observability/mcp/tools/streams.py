@@ -188,6 +188,7 @@ def _stream(stream: StreamState, situation: Situation) -> StreamInfo:
 
 
 def _group(stream: StreamState, group: GroupState, situation: Situation) -> GroupInfo:
+    """Convert the state of a consumer group to its MCP response."""
     followed = group_status.is_followed(stream, group, situation)
     return GroupInfo(
         name=formatting.name(group.name),
@@ -222,6 +223,7 @@ def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situatio
 
 
 def _failed(stream: StreamState, failed: Failed, group: GroupState, *, show_payload: bool) -> FailedEntryInfo:
+    """Convert a failed stream entry to its MCP response. Its payload and traceback are redacted unless `show_payload`."""
     payload, traceback = payloads.REDACTED, payloads.REDACTED if failed.traceback else ""
     consumer, carried = consumer_of(stream.name, group.name, group.handler), None
     if show_payload:

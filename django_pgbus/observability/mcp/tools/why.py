@@ -111,6 +111,7 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
 
 
 def _load_context(job: JobDetails) -> JobFacts:
+    """Query the facts that explain a job's state: the jobs ahead of it, and the keys and slots that it holds or awaits."""
     bound = constraints.readable(job.constraints)
     ahead = None
     if job.state == "ready":
@@ -149,6 +150,7 @@ def _load_context(job: JobDetails) -> JobFacts:
 
 
 def _answer(context: JobFacts) -> Iterator[str]:
+    """Yield the sentences that explain a job's state, starting with the reason for its status."""
     status = describe_status(context.job, context.now)
     yield status.reason
     if status.command:
