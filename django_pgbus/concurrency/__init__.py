@@ -1,5 +1,5 @@
 """
-Concurrency limits: at most N jobs with the same key run at once, and the others are parked until a slot is free.
+Concurrency limits: at most N jobs with the same key run at once, and the others wait ("are parked") for a free slot.
 
 Each held slot is a database row, so there is no counter that could drift. A job holds its slot from the time it is
 admitted to its queue until it ends, including retries and backoff. While the job runs, the slot also has a lease.
@@ -9,8 +9,8 @@ job with the highest priority (the oldest, among equals) is promoted, which move
 expire. They stay until they are promoted or an operator discards them.
 
 With `on_conflict="block"`, enqueuing never waits for a lock. The job is parked in the caller's transaction, and the
-caller checks for a free slot after the commit. Every transaction that locked a semaphore also checks again after its own
-commit, so no free slot is missed.
+caller checks for a free slot after the commit. Every transaction that locked a semaphore (the row that represents a
+concurrency key) also checks again after its own commit, so no free slot is missed.
 
 The limit is checked twice: during promotion, under the semaphore's lock, and again just before the job runs. A job that
 has lost its slot is parked again. As a result, at most N runs of a key hold a valid lease at any time.

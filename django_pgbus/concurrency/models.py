@@ -13,8 +13,10 @@ class Semaphore(models.Model):
     """A concurrency key and its limit. A transaction must lock this row before it assigns slots of the key."""
 
     key = models.TextField(_("key"), primary_key=True)
-    name = models.TextField(_("original key"), db_default="")  # the original key, if `key` is a hash
-    # The most recently declared limit. Promotion uses the limit in the running code and updates this value.
+    # The readable form of the key, if `key` is a hash or contains a secret (which is masked here). Otherwise empty.
+    name = models.TextField(_("original key"), db_default="")
+    # The limit (`Limit.to`) that was last applied to this key. Slots are assigned by the limit in the running code, and
+    # this column is updated to match.
     capacity = models.IntegerField(_("limit"))
 
     class Meta:
@@ -68,9 +70,10 @@ class BlockedExecution(Work):
 
     waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
     key = models.TextField(_("key"))
-    # While the job waits for a uniqueness key: the concurrency key whose slot it will need next, if any.
+    # The concurrency key of the job's limit, if any. A job that waits for a uniqueness key needs a slot of this
+    # concurrency key next.
     semaphore = models.TextField(_("concurrency key"), null=True)  # noqa: DJ001
-    due_at = models.DateTimeField(_("due at"), null=True)  # the job is not promoted before this time
+    due_at = models.DateTimeField(_("due at"), null=True)  # the job may not run before this time; NULL once it is due
     suspect = models.BooleanField(_("suspect"), db_default=False)
     parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())
 
@@ -80,8 +83,9 @@ class BlockedExecution(Work):
         verbose_name_plural = _("parked jobs")
         default_permissions = ("view",)
         indexes = [
-            # Lists the parked jobs of each key in promotion order. Jobs that are due have a NULL `due_at`. The condition
-            # is always true. It stops the planner from scanning this whole index for queries that filter only by id.
+            # Lists the waiting jobs of each key in the order in which they get the slot or uniqueness key. Jobs that are
+            # due have a NULL `due_at`. The condition is always true. It stops the planner from scanning this whole index
+            # for queries that filter only by id.
             models.Index(
                 F("waits_for"),
                 F("key"),

@@ -1,4 +1,8 @@
-"""Park, promote and discard jobs that wait for a concurrency slot or a uniqueness key."""
+"""
+Manage parked jobs: jobs that wait outside their queue for a concurrency slot or a uniqueness key.
+
+To park a job is to move it to `pgbus_blocked_executions`. To promote it is to move it from there to its queue.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ MAX_ROWS: Final = 1000
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Park:
     """
-    A request to park a claimed job until a slot or a uniqueness key is free.
+    A request to take a claimed job out of its queue ("park" it) until a concurrency slot or a uniqueness key is free.
 
     due_in: seconds until the job may run, or None if it may run now.
     fenced: whether to increment the job's delivery number, so that the current run can no longer record a result.
@@ -33,7 +37,7 @@ class Park:
 
 
 class ParkResult(NamedTuple):
-    """The result of a request to park a job: whether the job was discarded instead, and the id of its batch."""
+    """The result of `park()` for one job: whether it was discarded instead of made to wait, and the id of its batch."""
 
     discarded: bool
     batch: int | None
@@ -41,9 +45,10 @@ class ParkResult(NamedTuple):
 
 def park(parks: Iterable[Park]) -> dict[int, ParkResult]:
     """
-    Park claimed jobs without counting an attempt, and return the results by job id.
+    Take claimed jobs out of their queue to wait for a slot or a uniqueness key, and return the results by job id.
 
-    Jobs that the given delivery no longer holds are left unchanged and are missing from the result.
+    No attempt is counted. A job that has been requeued or claimed again since the caller claimed it is left unchanged
+    and is missing from the result.
 
     Locks: messages.
     """
@@ -66,7 +71,7 @@ def park(parks: Iterable[Park]) -> dict[int, ParkResult]:
 
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> tuple[set[str], set[str]]:
     """
-    Mark parked jobs whose scheduled time has passed as due, so that they can be promoted.
+    Mark jobs that wait for a slot or a uniqueness key as due if their scheduled time has passed, so that they can get it.
 
     Return the (concurrency keys, uniqueness keys) that these jobs wait for.
 
@@ -80,7 +85,7 @@ def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> tuple[set[str], se
 
 def make_due_now(ids: Sequence[int]) -> tuple[set[int], set[str], set[str]]:
     """
-    Mark these parked jobs as due ahead of their scheduled time.
+    Mark these jobs, which wait for a concurrency slot or a uniqueness key, as due ahead of their scheduled time.
 
     Return the ids of the changed jobs, and the concurrency keys and uniqueness keys that they wait for.
 
@@ -96,13 +101,13 @@ def make_due_now(ids: Sequence[int]) -> tuple[set[int], set[str], set[str]]:
 
 def promote_for_keys(keys: Sequence[str]) -> tuple[list[Any], dict[str, tuple[int, str]], list[tuple[str, int]]]:
     """
-    Promote the next parked job for each of these uniqueness keys. Call this inside a transaction.
+    Move the next job waiting for each of these uniqueness keys to its queue. Call this inside a transaction.
 
-    A job that also has a concurrency limit stays parked and now waits for a slot instead. The caller must then promote
-    the jobs of that concurrency key.
+    A job that also has a concurrency limit stays out of its queue and now waits for a slot instead. The caller must then
+    assign the free slots of that concurrency key.
 
-    Return three values: the new rows in the messages table, {uniqueness key: (job id, concurrency key)} for the jobs that
-    now wait for a slot, and (uniqueness key, job id) for each promoted job.
+    Return three values: the new rows in the messages table, {uniqueness key: (job id, concurrency key)} for the jobs
+    that now wait for a slot, and (uniqueness key, job id) for each job that was moved.
 
     Locks: blocked_executions (SKIP LOCKED).
     """
@@ -118,16 +123,16 @@ def promote_for_keys(keys: Sequence[str]) -> tuple[list[Any], dict[str, tuple[in
 
 
 def waited_for_among(keys: Iterable[str]) -> list[str]:
-    """Return the given uniqueness keys that at least one due parked job is waiting for."""
+    """Return the given uniqueness keys that at least one due job is waiting for."""
     wanted = sorted(keys)
     return [key for (key,) in sql.HAS_WAITERS.tuples(keys=wanted)] if wanted else []
 
 
 def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
     """
-    Lock the parked jobs of a key and return their ids in promotion order.
+    Lock the jobs that wait for a concurrency or uniqueness key, and return their ids, next to run first.
 
-    Only jobs with an id up to `up_to` that were parked by `seen_at` are included.
+    Only jobs with an id up to `up_to` that were already waiting at the time `seen_at` are included.
 
     Locks: blocked_executions (SKIP LOCKED).
     """
@@ -136,10 +141,14 @@ def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None
 
 
 def discard(ids: Sequence[int]) -> dict[int, int | None]:
-    """Archive parked jobs as discarded, and return {job id: batch id} for the jobs found. Locks: blocked_executions."""
+    """
+    Archive jobs that wait for a slot or a uniqueness key as discarded, and return {job id: batch id} for those found.
+
+    Locks: blocked_executions.
+    """
     return dict(sql.DISCARD.tuples(ids=list(ids))) if ids else {}
 
 
 def waited_for(waits_for: str, after: str, limit: int) -> list[str]:
-    """Return up to `limit` keys that parked jobs are waiting for, in sort order, starting after the key `after`."""
+    """Return up to `limit` concurrency or uniqueness keys that jobs are waiting for, sorted, starting after `after`."""
     return [key for (key,) in sql.WAITED_FOR.tuples(waits_for=waits_for, after=after, limit=limit)]

@@ -1,4 +1,9 @@
-"""Find, assign, lease and free concurrency slots. `tasks.lifecycle` combines these steps into transactions."""
+"""
+Find, assign, lease and free concurrency slots. `tasks.lifecycle` combines these steps into transactions.
+
+A concurrency key has one semaphore row, which a transaction locks to assign slots, and one slot row for each job that
+holds a slot. A job that waits for a slot is "parked". To "promote" it is to give it a slot and move it to its queue.
+"""
 
 from __future__ import annotations
 
@@ -18,23 +23,34 @@ from django_pgbus.postgres.lock_timeout import all_or_each
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 
-BATCH: Final = 500  # keys that one promotion transaction handles
-AT_ONCE: Final = 100  # jobs that one promotion transaction moves for each key
-ROWS: Final = 500  # kept small, because the statement searches its arrays once for every row
-ANNOUNCED: Final = 100  # per transaction; PostgreSQL's lock table is small and all sessions share it
+# The most concurrency keys whose free slots are assigned in one transaction.
+BATCH: Final = 500
+# The most waiting jobs that one transaction moves to their queues for each concurrency key.
+AT_ONCE: Final = 100
+# The most jobs that one sql.PROMOTE statement moves. It is small because the statement searches its arrays for every job.
+ROWS: Final = 500
+# The most advisory locks that one transaction takes to show others which semaphore rows it is inserting. PostgreSQL's
+# lock table is small, and all sessions share it.
+ANNOUNCED: Final = 100
+# The limit passed to SQL for a task that no longer declares one: PostgreSQL's largest integer.
 UNLIMITED: Final = 2**31 - 1
-# Stop after this many consecutive rounds that promoted no job. Another transaction then holds the semaphores, and it
-# checks for free slots after its commit.
+# Slots are assigned in rounds of one transaction each. Stop after this many consecutive rounds that saw a free slot but
+# moved no job. Another transaction then has the keys locked, and it assigns their free slots after its commit.
 MAX_EMPTY_ROUNDS: Final = 3
-ROUNDS: Final = 20  # promotion rounds per call; the periodic sweep promotes any remaining jobs
+# The most rounds of slot assignment for one group of keys. A periodic sweep handles any jobs that still wait.
+ROUNDS: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Terms:
     """
-    The concurrency limit that this process's code declares for a parked job's task.
+    The concurrency limit to apply to a job. For a job that waits for a slot, it is the limit in the running code.
 
-    `to` is None if the task no longer declares a limit. In that case `constraints` replaces the job's stored constraints.
+    name: the readable form of the concurrency key, if the stored key is a hash or contains a secret. Otherwise empty.
+    to: how many jobs with this key may run at once. None if the task's limit was removed after the job was enqueued. The
+        job then moves to its queue without a slot.
+    duration: the seconds for which a running job may miss its heartbeats before it loses its slot.
+    constraints: set only if `to` is None. It is the job's constraints without the limit, as JSON to store with the job.
     """
 
     name: str
@@ -42,8 +58,19 @@ class Terms:
     duration: float
     constraints: str | None = None
 
+    @property
+    def capacity(self) -> int:
+        """
+        Return the limit to store in the key's semaphore row.
 
-LimitLookup = Callable[[str, str], Terms]  # called with the task's path and the job's stored constraints
+        The column cannot be NULL, so a removed limit is stored as 1. That value restricts no job, because slots are
+        assigned by `to`.
+        """
+        return self.to or 1
+
+
+# A function that returns a waiting job's current limit, given its task's path and its stored constraints (JSON).
+LimitLookup = Callable[[str, str], Terms]
 
 
 class Seen(NamedTuple):
@@ -57,14 +84,14 @@ class Seen(NamedTuple):
 
 
 class PromotableKey(NamedTuple):
-    """A key with a parked job and a free slot. `created` is True if the key's semaphore row already exists."""
+    """A concurrency key with a free slot and a job waiting for it. `created` is True if its semaphore row exists."""
 
     terms: Terms
     created: bool
 
 
 def look(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey]:
-    """Return the keys that have both a parked job that is due and a free slot. Takes no lock."""
+    """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
     found: dict[str, PromotableKey] = {}
     for key, task, constraints, held, created in sql.LOOK.tuples(keys=sorted(keys)):
         terms = get_limit(task, constraints)
@@ -75,7 +102,7 @@ def look(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey
 
 def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
     """
-    Give free slots to the next parked jobs of these keys, move the jobs to their queues, and return the new rows.
+    Give free slots to the next jobs waiting for these keys, move the jobs to their queues, and return the new rows.
 
     Semaphores that another transaction has locked or is creating are skipped, because that transaction checks for free
     slots after its commit. Free slots are counted in a separate statement after the lock is taken. A count in the locking
@@ -94,7 +121,11 @@ def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> 
 
 
 def promote_while_there_is_room(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]:
-    """Promote parked jobs of these keys while slots are free, and return the new rows. Takes the same locks as `promote`."""
+    """
+    Move the jobs waiting for these concurrency keys to their queues while slots are free, and return the new rows.
+
+    Takes the same locks as `promote`.
+    """
     wanted = sorted(set(keys))
     rows: list[Any] = []
     for start in range(0, len(wanted), BATCH):
@@ -103,6 +134,7 @@ def promote_while_there_is_room(keys: Iterable[str], get_limit: LimitLookup) -> 
 
 
 def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
+    """Assign the free slots of these keys in rounds of one transaction each, and return the rows of the queued jobs."""
     rows: list[Any] = []
     empty_rounds = 0
     for _ in range(ROUNDS):
@@ -114,8 +146,8 @@ def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
         except Exception as error:
             if is_connection_loss(error) or connections[database()].in_atomic_block:
                 raise
-            # Promotion failed for at least one key. Retry each key separately, so that the other keys still make
-            # progress.
+            # Assigning slots failed for at least one key, which rolled back the others too. Retry each key separately,
+            # so that the other keys still make progress.
             moved = _one_by_one(promotable, get_limit)
         empty_rounds = 0 if moved else empty_rounds + 1
         rows += moved
@@ -123,6 +155,7 @@ def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
 
 
 def _one_by_one(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+    """Assign each key's free slots in a separate transaction. If one key fails, send a signal and go on to the next."""
     rows: list[Any] = []
     for key, promotable_key in promotable.items():
         try:
@@ -134,25 +167,43 @@ def _one_by_one(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup)
     return rows
 
 
+class _Assignment(NamedTuple):
+    """A waiting job that is about to move to its queue, and the slot that it gets."""
+
+    job_id: int
+    ordinal: int | None = None  # the slot's number; None if the task no longer has a limit, so the job needs no slot
+    duration: float | None = None  # the length of the slot's lease, in seconds
+    constraints: str | None = None  # JSON that replaces the job's stored constraints if its limit was removed
+
+
 def _let_in(locked: dict[str, int], promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+    """
+    Give the free slots of these keys to waiting jobs, move those jobs to their queues, and return their new rows.
+
+    `locked` maps each key whose semaphore row the caller has locked to the capacity stored in that row. Jobs get slots by
+    priority, and then oldest first. Each job is checked against the limit that its task declares in the running code, and
+    the stored capacity is updated if it differs.
+    """
     limits = [promotable[key].terms.to or UNLIMITED for key in locked]
     candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=AT_ONCE)
     candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
-    chosen: list[tuple[int, int | None, float | None, str | None]] = []
-    declared: dict[str, int] = {}
-    for key, of_key in groupby(candidates, lambda candidate: candidate.key):
-        waiting = list(of_key)
-        held = set(waiting[0].ordinals)
-        free = _lowest_free(held)
+    chosen: list[_Assignment] = []
+    declared: dict[str, int] = {}  # each key's limit in the running code
+    for key, group in groupby(candidates, lambda candidate: candidate.key):
+        waiting = list(group)
+        held = set(waiting[0].ordinals)  # Every row of a key lists the same slot numbers in use.
+        slots_in_use = len(held)
+        free = _free_ordinals(held)
         for candidate in waiting:
             terms = get_limit(candidate.task, candidate.constraints)
             if terms.to is None:
-                chosen.append((candidate.id, None, None, terms.constraints))
+                chosen.append(_Assignment(candidate.id, constraints=terms.constraints))
                 continue
             declared[key] = terms.to
-            if len(held) >= terms.to:
+            if slots_in_use >= terms.to:
                 break  # This job is next in order. Later jobs must not overtake it, even if their limit is higher.
-            chosen.append((candidate.id, next(free), terms.duration, None))
+            chosen.append(_Assignment(candidate.id, ordinal=next(free), duration=terms.duration))
+            slots_in_use += 1
     if changed := {key: to for key, to in declared.items() if locked[key] != to}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
     rows: list[Any] = []
@@ -163,25 +214,24 @@ def _let_in(locked: dict[str, int], promotable: Mapping[str, PromotableKey], get
 
 
 def _held(keys: Iterable[str]) -> dict[str, set[int]]:
+    """Return the slot numbers in use for each of these concurrency keys."""
     held: dict[str, set[int]] = defaultdict(set)
     for key, ordinal in sql.HELD.tuples(keys=list(keys)):
         held[key].add(ordinal)
     return held
 
 
-def _lowest_free(held: set[int]) -> Iterator[int]:
+def _free_ordinals(held: set[int]) -> Iterator[int]:
     """
-    Yield the lowest free slot number and add it to `held`, repeatedly.
+    Return an endless iterator over the slot numbers that are not in `held`, in ascending order from 1.
 
     While fewer slots are held than the limit allows, the lowest free number is never above the limit.
     """
-    for ordinal in count(1):
-        if ordinal not in held:
-            held.add(ordinal)
-            yield ordinal
+    return (ordinal for ordinal in count(1) if ordinal not in held)
 
 
 def _missing(keys: Sequence[str]) -> list[str]:
+    """Return the concurrency keys that have no semaphore row yet."""
     return [key for (key,) in sql.MISSING.tuples(keys=sorted(keys))] if keys else []
 
 
@@ -190,7 +240,7 @@ def _create(missing: Mapping[str, Terms]) -> None:
         sql.CREATE.count(
             keys=list(missing),
             names=[terms.name for terms in missing.values()],
-            capacities=[terms.to or 1 for terms in missing.values()],
+            capacities=[terms.capacity for terms in missing.values()],
         )
 
 
@@ -198,8 +248,11 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, dequ
     """
     Return free slot numbers for each key: one per occurrence in `wanted`, as far as the key's limit allows.
 
-    Parked jobs count towards the limit, so that a new job cannot overtake them. The semaphores stay locked until the
-    caller's transaction ends. Other transactions that reserve the same key wait until then.
+    Jobs that are already waiting for a slot count towards the limit, so that a new job cannot overtake them. The
+    semaphores stay locked until the caller's transaction ends. Other transactions that reserve the same key wait until
+    then.
+
+    `terms` holds the limits of jobs that are being enqueued, so `to` is never None here.
 
     Locks: semaphores.
     """
@@ -210,16 +263,16 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, dequ
             _create({key: terms[key] for key in missing})
         locked = dict(sql.LOCK.tuples(keys=keys))
         if len(locked) == len(keys):
-            break  # Otherwise a sweep deleted a semaphore in the meantime, so create it again.
-    if changed := {key: to for key in keys if (to := terms[key].to or 1) != locked[key]}:
+            break  # All rows are locked. If one is missing, a cleanup has just deleted it, and the loop recreates it.
+    if changed := {key: to for key in keys if (to := terms[key].capacity) != locked[key]}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
     held = _held(keys)
-    limits = [terms[key].to or 1 for key in keys]
+    limits = [terms[key].capacity for key in keys]
     parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
     free: dict[str, deque[int]] = {}
     for key, times in Counter(wanted).items():
-        available = (terms[key].to or 1) - (len(held[key]) + parked.get(key, 0))
-        free[key] = deque(islice(_lowest_free(held[key]), max(0, min(times, available))))
+        available = terms[key].capacity - (len(held[key]) + parked.get(key, 0))
+        free[key] = deque(islice(_free_ordinals(held[key]), max(0, min(times, available))))
     return free
 
 
@@ -252,6 +305,8 @@ def renew_leases(deliveries: Sequence[Delivery]) -> None:
         sql.RENEW.count(**token_arrays(tasks), least=min_lease_seconds())
 
 
+# Make every heartbeat renew slot leases along with job leases. This is a callback, registered at import, because `queues`
+# is a lower layer and must not import `concurrency`.
 heartbeat.on_renewed.append(renew_leases)
 
 
@@ -271,7 +326,7 @@ def stop_leases(ids: Sequence[int]) -> None:
 
 
 def free(ids: Sequence[int]) -> list[str]:
-    """Free the slots of jobs that have ended or were parked, and return the slots' keys. Locks: semaphore_slots."""
+    """Free the concurrency slots that these jobs hold, and return the slots' keys. Locks: semaphore_slots."""
     return [key for (key,) in sql.FREE.tuples(ids=list(ids))] if ids else []
 
 

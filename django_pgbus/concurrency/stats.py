@@ -1,9 +1,10 @@
 """
 Read-only statistics about concurrency limits, for the admin, the metrics and the MCP tools.
 
-Counting stops at one million parked jobs or slots, and the returned `Count` shows whether there are more. A list of keys
-inspects at most `MAX_INSPECTED_PER_KEY` slots per key, while `key()` inspects all slots of its key. Each function runs a
-fixed number of queries, regardless of the amount of data.
+A parked job is one that waits for a concurrency slot or a uniqueness key. Counting stops at one million parked jobs or
+slots, and the returned `Count` shows whether there are more. A list of keys inspects at most `MAX_INSPECTED_PER_KEY`
+slots per key, while `key()` inspects all slots of its key. Each function runs a fixed number of queries, regardless of
+the amount of data.
 """
 
 from __future__ import annotations
@@ -21,24 +22,27 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues.stats import Count
 
 LIMIT: Final = 1_000_000
-MAX_SCAN_ROWS: Final = 100_000  # parked jobs searched for the oldest due one; also the default count limit
+# The most waiting jobs that are read to find the longest wait. It is also where `parked()` stops counting by default.
+MAX_SCAN_ROWS: Final = 100_000
 MOST_KEYS: Final = 100
-MAX_INSPECTED_PER_KEY: Final = 1_000  # slots, and parked jobs, inspected for each key in a list
-MAX_HOLDERS: Final = 20  # slot holders listed for each key
-WAITERS: Final = 10_000  # limit when counting the jobs parked for a uniqueness key, or ahead of a job
+# The most slots, and the most waiting jobs, that are read in detail for each concurrency key in a list of keys.
+MAX_INSPECTED_PER_KEY: Final = 1_000
+MAX_HOLDERS: Final = 20  # the most slot-holding jobs that are listed for one concurrency key
+# Where counting stops for the jobs that wait for one uniqueness key, and for the jobs that wait ahead of a given job.
+WAITERS: Final = 10_000
 
 
 class Lease(StrEnum):
     """The state of the job that holds a slot."""
 
-    BEATING = "beating"  # running, and its heartbeats arrive
-    WAITING = "waiting"  # waiting for a worker or for its next attempt, so it needs no lease
-    SILENT = "silent"  # started, but the lease of the slot or of the job has expired
+    BEATING = "beating"  # the job is running, and its worker keeps renewing the lease
+    WAITING = "waiting"  # the job waits for a worker or for its next attempt, so it needs no lease
+    SILENT = "silent"  # the job has started, but the lease of the slot or of the job has expired
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parked:
-    """A count of parked jobs. `oldest` is the longest wait among the jobs that are due, in seconds."""
+    """A count of jobs waiting for a slot or a uniqueness key. `oldest` is the longest wait of a due job, in seconds."""
 
     number: Count
     oldest: float | None
@@ -79,7 +83,7 @@ class Backend:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyStats:
     """
-    The current state of one concurrency key: its slots, the jobs that hold them, and its parked jobs.
+    The current state of one concurrency key: its slots, the jobs that hold them, and the jobs waiting ("parked") for one.
 
     capacity: the limit, or None if the key has no semaphore row.
     beating, waiting, silent: the number of slot holders in each `Lease` state.
@@ -145,15 +149,19 @@ def totals() -> Totals:
 
 def busiest(most: int = MOST_KEYS) -> list[KeyStats]:
     """
-    Return the keys with the most parked jobs. Ties go to the key with more held slots.
+    Return the concurrency keys with the most jobs waiting for a slot. Ties go to the key with more held slots.
 
-    If more than one million jobs are parked, only the first million in key order are considered.
+    If more than one million jobs are waiting, only the first million in key order are considered.
     """
     return described([row.key for row in stats_sql.BUSIEST.rows(limit=LIMIT, most=most)])
 
 
 def key(stored: str) -> KeyStats | None:
-    """Return the statistics of a key, given in its stored form, or None if no job holds or waits for one of its slots."""
+    """
+    Return the statistics of a concurrency key, or None if no job holds or waits for one of its slots.
+
+    `stored` is the key as the database holds it, which may be a hash of the original key.
+    """
     (found,) = described([stored], MAX_LIMIT)
     return found if found.slots or found.parked else None
 
@@ -162,7 +170,7 @@ def described(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_KEY)
     """
     Return the statistics of these keys in the given order, including unused keys.
 
-    At most `max_inspected` slots and parked jobs are inspected in detail for each key.
+    At most `max_inspected` slots and waiting jobs are inspected in detail for each key.
     """
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
     holders: dict[str, list[Holder]] = defaultdict(list)
@@ -173,7 +181,7 @@ def described(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_KEY)
 
 
 def waiting_for(unique_keys: Sequence[str]) -> dict[str, Count]:
-    """Return the number of parked jobs for each of these uniqueness keys. Keys without parked jobs are omitted."""
+    """Return the number of jobs waiting for each of these uniqueness keys. Keys that no job waits for are omitted."""
     rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=WAITERS)
     return {row.key: _count(row.number, WAITERS) for row in rows}
 
@@ -185,7 +193,7 @@ def slot_of(message: int) -> SlotStats | None:
 
 
 def ahead(waits_for: str, key: str, priority: int, id: int) -> Count:
-    """Return how many due parked jobs with the same key will be promoted before this job."""
+    """Return how many due jobs wait for the same concurrency or uniqueness key and will get it before this job."""
     row = stats_sql.AHEAD.row(waits_for=waits_for, key=key, priority=priority, id=id, limit=WAITERS)
     return _count(row.number, WAITERS)
 

@@ -1,15 +1,15 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Parked jobs and slots are counted in the order of an index that contains all the required columns. Details are read only
-for the few keys that are displayed.
+Slots, and the jobs that wait for a slot or a uniqueness key, are counted in the order of an index that contains all the
+required columns. Details are read only for the few keys that are displayed.
 """
 
 from django_pgbus.postgres import Statement
 
-# Count the jobs that wait for a slot and the jobs that wait for a uniqueness key, and find the longest wait of each kind.
-# Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of the kind is
-# parked, which is the usual case for uniqueness keys.
+# Count the jobs that wait for a slot and the jobs that wait for a uniqueness key, and find the longest wait of each
+# kind. Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of that kind
+# is waiting, which is the usual case for uniqueness keys.
 PARKED = Statement(
     sql="""
     SELECT kind.waits_for,
@@ -104,9 +104,10 @@ BUSIEST = Statement(
     """
 )
 
-# Describe the given keys. The session that has locked a semaphore is found through the transaction id in the row's
-# `xmax`. A session that is still creating the row is found through the advisory lock from `sql.WAIT_TO_CREATE`. The
-# longest wait is taken from the parked job with the lowest id and from the first jobs in promotion order.
+# Read the statistics of the given concurrency keys. The session that has locked a semaphore is found through the
+# transaction id in the row's `xmax`. A session that is still creating the row is found through the advisory lock from
+# `sql.WAIT_TO_CREATE`. The longest wait is taken from the waiting job with the lowest id and from the jobs that are next
+# to get a slot.
 KEYS = Statement(
     sql="""
     WITH sessions AS MATERIALIZED (
@@ -285,7 +286,7 @@ HOLDERS = Statement(
     """
 )
 
-# Count the parked jobs that wait for each of these uniqueness keys.
+# Count the jobs that wait for each of these uniqueness keys.
 WAITING_FOR = Statement(
     sql="""
     SELECT wanted.key, waiting.number
@@ -314,8 +315,8 @@ SLOT = Statement(
     """
 )
 
-# Count the due jobs of the same key that will be promoted before a parked job: those with a higher priority, and those
-# with the same priority and a lower id.
+# Count the due jobs that wait for the same concurrency or uniqueness key as a given job and will get it first: those
+# with a higher priority, and those with the same priority and a lower id.
 AHEAD = Statement(
     sql="""
     SELECT count(*) AS number

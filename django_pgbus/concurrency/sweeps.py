@@ -14,7 +14,7 @@ BATCH: Final = 1000
 
 def forget_semaphores(after: str) -> tuple[str, int, list[str]]:
     """
-    Delete unused semaphores whose key sorts after `after`.
+    Delete the rows of unused concurrency keys (semaphores) whose key sorts after `after`.
 
     Return the next value for `after` ("" to start over), the number deleted, and the keys that were locked. The caller
     must check those keys for free slots after the commit, because other transactions skipped them while they were locked.

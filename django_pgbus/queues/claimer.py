@@ -27,17 +27,25 @@ from django_pgbus.postgres.timestamps import moment
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 
-# The floor trails the claims by this long. A short transaction may commit a lower position without a NOTIFY, because
-# producers coalesce notifications. The delay lets the next claims still find that row.
+# How long to wait before the start of the claim scan (the floor) moves past a claimed queue position. A short
+# transaction may still commit a job at a lower position, and send no NOTIFY because producers rate-limit notifications.
+# The delay lets the next claims find that job.
 FLOOR_DELAY_SECONDS: Final = 0.050
-MAX_RESCAN_ROWS: Final = 5000  # per level; must match the LIMIT in sql.POLL
+# The most rows that one poll reads per queue and priority when it looks behind the start of the claim scan for missed
+# jobs and expired leases. Must match the LIMIT in sql.POLL.
+MAX_RESCAN_ROWS: Final = 5000
 MAX_CHECKPOINTS: Final = 8
-EXPIRED, LEASED, FREE = 2, 1, 0  # the states of a row, as sql.POLL encodes them
+EXPIRED, LEASED, FREE = 2, 1, 0  # a job's state in the result of sql.POLL: lease expired, leased, or ready
 
 
 @dataclass(slots=True)
 class Floor:
-    """The scan positions of one level. `claimed` holds (monotonic time, position) for the recent claims."""
+    """
+    Where this process scans for jobs in one level (a combination of queue, priority and suspect flag).
+
+    Claims scan the queue positions above `floor`. No new job can appear at or below `base`. `claimed` holds (monotonic
+    time, position) for the recent claims.
+    """
 
     base: int = 0
     floor: int = 0
@@ -50,7 +58,7 @@ class Floor:
 
     def rise(self, began: float, seen: float) -> None:
         """
-        Raise the floor after a claim that started at `began` and scanned from the floor up to position `seen`.
+        Advance the floor (where claims start to scan) after a claim that started at `began` and read up to position `seen`.
 
         The floor moves only to positions that were claimed at least `FLOOR_DELAY_SECONDS` earlier. Any lower row that
         was committed in the meantime has just been picked up by this claim.
@@ -59,34 +67,37 @@ class Floor:
             self.floor = max(self.floor, self.claimed.popleft()[1])
 
     def lower(self, below: int) -> None:
-        """Make the next claim scan from position `below`, unless the floor is lower already."""
+        """Make the next claim scan from position `below`, unless it would start lower anyway."""
         self.floor = min(self.floor, below)
 
     def reach(self) -> int:
-        """Return the position that the floor will reach once it has caught up with the recent claims."""
+        """Return the queue position at which claim scans will start once they have moved past the recently claimed jobs."""
         return max(self.floor, self.claimed[-1][1]) if self.claimed else self.floor
 
 
 @dataclass(slots=True)
 class Polled:
-    """The result of one poll."""
+    """The result of one poll of the database: where jobs are ready, what is paused, and which leases have expired."""
 
-    levels: dict[Level, bool]  # every registered level, and whether its queue is paused
+    levels: dict[Level, bool]  # for each known (queue, priority, suspect flag): whether the queue is paused
     paused: set[str]  # names of all paused queues, including those that never held a job
     due_in: dict[str, float]  # seconds until the next delayed message, per queue
     lapsed: list[int]  # ids of jobs whose leases have expired
-    free: set[Level]  # levels that may have a job to claim
-    looked: bool = False  # True if all levels were rescanned, so those missing from `free` have no ready job
-    new_server: bool = False  # True after a failover or restart: the floors were reset and the other fields are empty
+    free: set[Level]  # each (queue, priority, suspect flag) that may have a job to claim
+    # True if this poll searched the worker's queues for jobs, so that anything missing from `free` has no ready job.
+    looked: bool = False
+    # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
+    new_server: bool = False
 
 
 class Line:
-    """Claims and polls for one worker process, and keeps its floors. Not thread-safe."""
+    """Claims and polls for one worker process, and remembers where in each queue to start scanning. Not thread-safe."""
 
     def __init__(self) -> None:
         self.floors: dict[Level, Floor] = {}
         self._checkpoints: deque[tuple[dict[Level, int], int]] = deque()
-        # Leased jobs at or below the base. Rescans no longer cover them, so polls check their leases by id.
+        # Ids of leased jobs at queue positions that are no longer scanned (at or below `Floor.base`). Each poll looks
+        # them up by id to see whether their leases have expired.
         self._leased_below_base: dict[int, Level] = {}
         self._last_position = 0
         self._checkpointed_floors: dict[Level, int] = {}
@@ -94,13 +105,13 @@ class Line:
         self._server: str | None = None
 
     def forget(self) -> None:
-        """Reset all floors and checkpoints. After a reconnect they may no longer be valid."""
+        """Make claims scan from the head of each queue again. After a reconnect, the saved positions may be invalid."""
         server = self._server
         self.__init__()  # type: ignore[misc]
         self._server = server
 
     def lower(self, level: Level, position: int) -> None:
-        """Lower the floor so that the next claim finds `position`. Do not call this while a claim is in progress."""
+        """Move the scan start back so that the next claim finds `position`. Do not call this during a claim."""
         if floor := self.floors.get(level):
             floor.lower(position - 1)
             floor.base = min(floor.base, position - 1)
@@ -154,7 +165,8 @@ class Line:
         if len(claimed) > 1:
             rank = {level: n for n, level in enumerate(levels)}
             claimed.sort(key=lambda d: (rank[d.level], d.position))  # RETURNING yields rows in page order.
-        # A claim that reached its limit scanned its last level only up to the last job, and later levels not at all.
+        # Advance each scan start only as far as this claim has read. A claim that returned `limit` jobs stopped at the
+        # last of them, and did not read the later entries of `levels`.
         last = claimed[-1] if len(claimed) >= limit else None
         for level in levels:
             if last is not None and level == last.level:
@@ -164,7 +176,11 @@ class Line:
         return claimed
 
     def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> Polled:
-        """Read the levels, paused queues and next due times in one statement. Rescan the levels if a rescan is due."""
+        """
+        Read the queues and priorities in use, the paused queues and the next due times, in one statement.
+
+        About once a second, the statement also searches `levels` for ready jobs and expired leases (a rescan).
+        """
         began = time.monotonic()
         is_rescan = began >= self._next_rescan
         rescanned = list(levels) if is_rescan else []
@@ -192,12 +208,13 @@ class Line:
         if is_rescan:
             polled.looked = True
             took = time.monotonic() - began
-            # Rescan about once a second, but spend at most 5% of the time on rescans.
+            # Repeat the search for missed jobs and expired leases about once a second, but spend at most 5% of the time
+            # on it.
             self._next_rescan = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
         return polled
 
     def look_soon(self) -> None:
-        """Make the next poll rescan all levels."""
+        """Make the next poll search all of this worker's queues for ready jobs and expired leases."""
         self._next_rescan = 0.0
 
     def _is_new_server(self, rows: list[Any]) -> bool:
@@ -215,7 +232,7 @@ class Line:
     def _read(
         self, rows: list[Any], rescanned: list[Level], reached: dict[Level, int], *, save_checkpoint: bool
     ) -> Polled:
-        """Build the poll result from the rows of `sql.POLL`, and update the floors, bases and checkpoints."""
+        """Build the poll result from the rows of `sql.POLL`, and update the positions at which later scans start."""
         polled = Polled({}, set(), {}, [], set())
         below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in rescanned}
         still_leased: dict[int, Level] = {}
@@ -235,7 +252,7 @@ class Line:
                 case "above":
                     if number == EXPIRED:
                         polled.lapsed.append(id)
-                    else:  # A ready job, or the scan reached its limit and ready jobs may follow.
+                    else:  # The row is a ready job, or the last row of a truncated scan, which ready jobs may follow.
                         polled.free.add(Level(queue, priority, suspect))
                 case "held":
                     level = Level(queue, priority, suspect)
@@ -245,7 +262,8 @@ class Line:
                         polled.lapsed.append(id)
         if self._leased_below_base:
             self._leased_below_base = still_leased
-        # Only a rescan advances the base, so other polls leave the checkpoints in place.
+        # Positions at or below which no new job can appear. Only a poll that searched the queues can use them, so other
+        # polls leave the saved checkpoints in place.
         proven = self._pop_proven_floors(xmin) if rescanned else {}
         for level, live in below.items():
             floor = self.floors[level]
@@ -257,14 +275,16 @@ class Line:
                 if state == EXPIRED:
                     polled.lapsed.append(id)
                 if state != FREE and position <= floor.base:
-                    # Track expired leases too: requeueing skips a locked row, so the job may still be there next time.
+                    # Later scans start above this leased job, so remember its id. Do so even if its lease has expired:
+                    # requeueing skips a locked row, so the job may still be there at the next poll.
                     self._leased_below_base[id] = level
                 elif state == FREE:
                     floor.lower(position - 1)
                     floor.base = min(floor.base, position - 1)
                     polled.free.add(level)
-            # The level has no ready job, so skip the dead rows that other workers left. Use the sequence value from the
-            # previous rescan, so that rows committed since then are not skipped.
+            # If this queue and priority has no ready job, move the scan start past the dead rows that other workers
+            # left. Move it only to the last position issued before the previous search, so that jobs committed since
+            # then are not skipped.
             if level not in polled.free:
                 floor.floor = max(floor.floor, self._last_position)
         if rescanned:
@@ -275,7 +295,12 @@ class Line:
         return polled
 
     def _pop_proven_floors(self, xmin: int) -> dict[Level, int]:
-        """Return the floors of the newest checkpoint whose older transactions have all ended."""
+        """
+        Return, for each level, a queue position at or below which no new job can appear.
+
+        A checkpoint pairs scan positions with a transaction id taken after them. This removes the checkpoints whose
+        older transactions have all ended, and returns the positions of the newest one.
+        """
         proven: dict[Level, int] = {}
         while self._checkpoints and self._checkpoints[0][1] <= xmin:
             proven = self._checkpoints.popleft()[0]

@@ -10,7 +10,7 @@ from django_pgbus.queues import queue as queue_operations
 from django_pgbus.queues import sql, wake
 from django_pgbus.queues.message import Level
 
-BATCH: Final = 1000  # jobs moved per statement
+BATCH: Final = 1000  # the most due jobs that one statement moves to the messages table
 
 
 def send(

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
-# Callbacks that renew the other leases of constrained jobs, such as slots and event claims. Each receives the
-# constrained deliveries whose job leases were just renewed.
+# Callbacks that renew the other leases that a job can hold, such as those of concurrency slots and event claims. After
+# each heartbeat they receive the renewed jobs whose `constraints` column is set.
 on_renewed: list[Callable[[Sequence[Delivery]], None]] = []
 
 
 class Held:
-    """The deliveries that this process has claimed and not yet settled. Thread-safe."""
+    """The jobs that this process has claimed and whose outcome it has not stored yet. Thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -24,10 +24,10 @@ class Held:
 
     def add(self, deliveries: Iterable[Delivery]) -> list[Delivery]:
         """
-        Register newly claimed deliveries, and return the older deliveries of the same jobs that they replace.
+        Register newly claimed jobs. If this process still holds earlier claims of the same jobs, replace and return them.
 
-        The older deliveries are marked as superseded here, because the heartbeat no longer checks them once they are
-        replaced.
+        The earlier claims are marked as superseded (their lease is lost) here, because the heartbeat no longer checks
+        them once they are replaced.
         """
         replaced = []
         with self._lock:
@@ -40,7 +40,7 @@ class Held:
         return replaced
 
     def drop(self, deliveries: Iterable[Delivery]) -> list[Delivery]:
-        """Remove settled or requeued deliveries. Return those whose job this process has not claimed again meanwhile."""
+        """Stop tracking finished or requeued jobs, and return those that this process has not claimed again meanwhile."""
         gone = []
         with self._lock:
             for delivery in deliveries:
@@ -51,12 +51,12 @@ class Held:
         return gone
 
     def all(self) -> list[Delivery]:
-        """Return all deliveries, sorted by job id."""
+        """Return all claimed jobs, sorted by job id."""
         with self._lock:
             return [self._by_id[id] for id in sorted(self._by_id)]
 
     def has(self, delivery: Delivery) -> bool:
-        """Return True if this exact delivery, not just another delivery of the same job, is still registered."""
+        """Return True if this exact claim of a job, not just another claim of the same job, is still registered."""
         return self._by_id.get(delivery.id) is delivery
 
     def __len__(self) -> int:
@@ -65,7 +65,7 @@ class Held:
 
 @dataclass(slots=True)
 class Beat:
-    """The deliveries that a heartbeat found to have lost their lease, or to have a new discard request."""
+    """The claimed jobs that a heartbeat found to have lost their lease, or to have a new discard request."""
 
     superseded: list[Delivery] = field(default_factory=list)
     discarded: list[Delivery] = field(default_factory=list)
@@ -73,11 +73,11 @@ class Beat:
 
 def renew(held: Held, lease: float) -> Beat:
     """
-    Renew all leases of this process, and return the deliveries that lost their lease or have a discard request.
+    Renew all leases of this process, and return the jobs that lost their lease or have a discard request.
 
-    The renewal skips locked rows, so jobs that were not renewed are read again without a lock. Such a delivery is
-    superseded only if its row is gone, belongs to another delivery, or has no lease. The `on_renewed` callbacks run
-    after the job leases are renewed.
+    The renewal skips locked rows, so jobs that were not renewed are read again without a lock. Such a job counts as lost
+    (`superseded`) only if its row is gone, has been claimed again, or has no lease. The `on_renewed` callbacks run after
+    the job leases are renewed.
 
     Locks: messages.
     """
@@ -95,10 +95,12 @@ def renew(held: Held, lease: float) -> Beat:
     )
     for delivery in deliveries:
         if delivery.id in renewed:
-            # Record this even if a callback below fails: only the job's lease decides who may run the job.
+            # Record the renewal before the `on_renewed` callbacks run, since they may fail. The job's lease alone
+            # decides who may run the job.
             delivery.confirmed_at = sent
     constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed]
-    # Run the callbacks before setting any flag. If one fails, the next heartbeat can then still report the flags.
+    # Run the callbacks before marking jobs as discarded or superseded. Each mark is reported only once, so the report
+    # would be lost if a callback raised an exception afterwards.
     if constrained:
         for renew_more in on_renewed:
             renew_more(constrained)
@@ -113,7 +115,7 @@ def renew(held: Held, lease: float) -> Beat:
     if missing:
         now = set(sql.LEASES.tuples(ids=[d.id for d in missing]))
         for delivery in missing:
-            # A delivery that this process has settled in the meantime is gone too, but it was not superseded.
+            # The row is also gone if this process has just stored the job's outcome. Do not report that as a lost lease.
             if (
                 (*delivery.token, True) not in now
                 and held.has(delivery)

@@ -10,8 +10,9 @@ from uuid import UUID
 
 from django_pgbus.postgres.arrays import numbers
 
-# Identifies one delivery: id, delivery number, and the time of the claim in microseconds since 1970. The first two are
-# not enough, because a standby that lagged behind issues them again after a failover.
+# Identifies one claim of a job: the job's id, its delivery number (which rises with each claim), and the time of the
+# claim in microseconds since 1970. The first two are not enough, because a standby that lagged behind issues them again
+# after a failover.
 Token = tuple[int, int, int]
 
 
@@ -32,8 +33,8 @@ class Delivery:
     """
     One claim of a job by this process.
 
-    The flags from `started` on are set by whichever thread first learns of the event. The repr omits the job's
-    arguments and errors, because error trackers send the repr of local variables along with a traceback.
+    The flags from `started` on change while the job is held, and any thread of the worker may set them. The repr omits
+    the job's arguments and errors, because error trackers send the repr of local variables along with a traceback.
     """
 
     position: int
@@ -48,19 +49,20 @@ class Delivery:
     enqueued_at: datetime
     confirmed_at: float  # monotonic time just before the last successful claim or renewal was sent
     claimed_at: int = 0  # by the database's clock, in microseconds since 1970
-    lease: float = float("inf")  # seconds after `confirmed_at` at which another worker may take over the job
+    lease: float = float("inf")  # the lease's length in seconds, counted from `confirmed_at`
     constraints: str | None = None  # JSON with the job's uniqueness key and limit; see tasks/constraints.py
-    batch: int | None = None  # id of the batch that the job is a member of
+    batch: int | None = None  # id of the batch that the job belongs to, if any
     event: UUID | None = None  # the event's id if this job runs an event handler; None for a task, as is `topic`
     topic: str | None = None
     server: str | None = None  # identifies the database server that an event's job was claimed from; None for a task
     ready_at: float | None = None  # monotonic time at which the job became ready, if known
     started: bool = False
-    superseded: bool = False  # the lease is lost, so this delivery can no longer store an outcome
+    superseded: bool = False  # the lease is lost, so this run can no longer store an outcome
     discard: bool = False  # an operator has asked to discard the job
     hand_back: bool = False  # the process is stopping, so the job is to be requeued
     ended: bool = False
-    not_picked_up: Exception | None = None  # the error from acquiring its slot or key; the job fails without running
+    # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
+    not_picked_up: Exception | None = None
     started_at: float = 0.0
 
     @property
@@ -70,7 +72,7 @@ class Delivery:
 
     @property
     def token(self) -> Token:
-        """Return the values that a statement must match to renew or settle this delivery."""
+        """Return the values that the job's row must still have for this worker to renew the lease or store an outcome."""
         return self.id, self.delivery, self.claimed_at
 
     def may_be_taken_over(self, now: float) -> bool:
@@ -79,7 +81,7 @@ class Delivery:
 
 
 def token_arrays(deliveries: Sequence[Delivery]) -> dict[str, str]:
-    """Return the tokens of these deliveries as three array parameters for a statement."""
+    """Return the ids, delivery numbers and claim times of these claimed jobs, as three array parameters for a statement."""
     return {
         "ids": numbers([d.id for d in deliveries]),
         "deliveries": numbers([d.delivery for d in deliveries]),

@@ -58,8 +58,8 @@ class NextPosition(models.Func):
     """
     The next queue position, drawn only after the transaction has been assigned its transaction id.
 
-    Because of this order, the holder of a position always has an older transaction id than any id taken later.
-    queues/claimer.py relies on that to prove that no more rows can appear below a position.
+    A transaction that has drawn a position therefore has a lower id than any transaction id assigned afterwards.
+    queues/claimer.py relies on that to tell when no more jobs can be committed below a position.
     """
 
     template = "nextval(CASE WHEN pg_current_xact_id() IS NOT NULL THEN 'pgbus_position'::regclass END)"
@@ -90,7 +90,7 @@ class Work(models.Model):
     errors = models.JSONField(_("errors"), null=True, blank=True)
     # The job's uniqueness key and concurrency limit (see tasks/constraints.py), or NULL if it has no constraints.
     constraints = JsonDocument(_("constraints"), null=True)
-    batch_id = models.BigIntegerField(_("batch"), null=True)  # the batch that the job is a member of
+    batch_id = models.BigIntegerField(_("batch"), null=True)  # the batch that the job belongs to, if any
     # `event_id` and `topic` are set only if the job runs an event handler. `task` is then the handler's path.
     event_id = models.UUIDField(_("event"), null=True)
     topic = models.CharField(_("topic"), max_length=255, null=True)  # noqa: DJ001  (an empty string is not a valid topic)
@@ -111,7 +111,8 @@ class Message(Work):
     started = models.BooleanField(_("started"), db_default=False)
     discard_requested = models.BooleanField(_("discard requested"), db_default=False)
     leased_until = models.DateTimeField(_("leased until"), null=True)
-    # When the job last became ready. For a delayed or redriven job, `enqueued_at` would overstate the wait.
+    # When the job last became ready. For a delayed job or a requeued dead letter, `enqueued_at` would overstate the
+    # wait.
     ready_at = models.DateTimeField(_("ready since"), db_default=ClockTimestamp())
     claimed_at = models.DateTimeField(_("claimed at"), null=True)
     worker = models.UUIDField(_("worker"), null=True)
@@ -186,7 +187,7 @@ class Archived(Work):
 
 
 class DeadLetter(Work):
-    """A job that failed and will not be retried unless an operator redrives it."""
+    """A job that failed and will not be retried unless an operator enqueues it again ("redrives" it)."""
 
     class Reason(models.TextChoices):
         EXHAUSTED = "exhausted", _("no attempts left")
@@ -233,7 +234,11 @@ class QueueState(models.Model):
 
 
 class Level(models.Model):
-    """A used combination of queue, priority and suspect flag. Workers read these rows to learn where to claim."""
+    """
+    A combination of queue, priority and suspect flag that is in use. Workers read these rows to learn where to claim.
+
+    A suspect is a job whose worker process crashed or stopped responding.
+    """
 
     pk = models.CompositePrimaryKey("queue", "priority", "suspect")
     queue = models.CharField(max_length=200)

@@ -10,11 +10,12 @@ def _no_renewals() -> tuple[float, float]:
     return math.inf, -math.inf
 
 
-# Returns two monotonic times for the supervisor's latest unbroken series of renewals: when the first was committed and
-# when the last was sent. A supervised worker process replaces this default.
+# A hook that tells when the supervisor last renewed this worker's leases on its behalf. It returns two monotonic times
+# for the latest unbroken series of renewals: when the first was committed and when the last was sent. A supervised
+# worker process replaces this default.
 series: Callable[[], tuple[float, float]] = _no_renewals
-# Reports a consumer group's stream leases to the supervisor, so that it can renew them. A supervised worker process
-# replaces this default too.
+# A hook that tells the supervisor which stream entries this process has leased for a consumer group, so that the
+# supervisor can renew those leases. It does nothing until a supervised worker process replaces it.
 report_ranges: Callable[[str, Sequence[object]], None] = lambda group, leases: None  # noqa: E731
 
 

@@ -15,10 +15,10 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.message import Token
 
 MAX_NAME_LENGTH: Final = 200
-MAX_HELD_SCAN_ROWS: Final = 5_000  # rows per level that `held_by` searches
+MAX_HELD_SCAN_ROWS: Final = 5_000  # the most rows that `held_by` reads for each queue and priority
 RESERVED_CHARACTERS: Final = frozenset("*,;:!")
 CONTROL_CHARACTERS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-# Stored in a job's error history, in place of a traceback.
+# The next two messages are stored in a job's error history, in place of a traceback, when its run is cut short.
 SLOT_RELEASED_MESSAGE: Final = (
     "An operator released the job's concurrency slot during this attempt, so the job was requeued."
 )
@@ -88,9 +88,10 @@ def send_later(
 
 def held_by(worker: UUID) -> list[Token]:
     """
-    Return the tokens of the jobs that a worker process has leased.
+    Return (id, delivery number, claim time) for each job that a worker process has leased.
 
-    Only the front of each level is searched. A job further back is requeued later, when its lease expires.
+    Only the first `MAX_HELD_SCAN_ROWS` jobs of each queue and priority are searched. A job further back is requeued
+    later, when its lease expires.
     """
     return sql.HELD_BY.tuples(worker=worker, limit=MAX_HELD_SCAN_ROWS)
 

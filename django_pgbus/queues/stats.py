@@ -1,9 +1,9 @@
 """
 Read-only queue statistics for the admin, the metrics and the MCP server.
 
-Counting is bounded, so no query here scans a million rows. A count is exact up to `LIMIT` rows per level or queue. With
-more than ten levels or queues, the cap is an equal share of `BUDGET` instead. A count that reaches its cap has `more`
-set.
+Counting is bounded, so no query here scans a million rows. A count is exact up to `LIMIT` rows per queue or, for ready
+jobs, per level (a combination of queue, priority and suspect flag). With more than ten queues or levels, the cap is an
+equal share of `BUDGET` instead. A count that reaches its cap has `more` set.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from django_pgbus.queues import stats_sql
 LIMIT: Final = 10_000
 BUDGET: Final = 100_000
 MOST_QUEUES: Final = 1_000
-DELAYS_BUDGET: Final = 20_000  # row budget of `delays`; smaller than `BUDGET` because the reason column is not indexed
+# The rows that `delays()` reads over all queues. This is less than `BUDGET` because the `reason` column is not indexed.
+DELAYS_BUDGET: Final = 20_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +149,7 @@ def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # 
 
 
 def running_ids() -> list[int]:
-    """Return the ids of up to `LIMIT` leased jobs. Only the front of each level is searched."""
+    """Return the ids of up to `LIMIT` leased jobs. Only the first jobs of each queue and priority are searched."""
     return [row.id for row in stats_sql.RUNNING.rows(limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
 
 

@@ -1,14 +1,15 @@
 """
 The read-only statements behind `stats.py`. Each reads a bounded number of rows.
 
-Queues are found with loose index scans, which cost one probe per queue or level however many jobs there are. The row
-budget (`budget`) is divided among the queues, so that a hundred long queues take no longer than one.
+Queues are found with loose index scans, which cost one probe per queue (or per queue and priority) however many jobs
+there are. The row budget (`budget`) is divided among the queues, so that a hundred long queues take no longer than one.
 """
 
 from django_pgbus.postgres import Statement
 
-# Running jobs are at the front of their level, because workers claim the lowest positions and a requeued job gets a new
-# one. So only the first rows of each level are read from the table, and the rest are counted in the index.
+# Counts the ready, running, delayed and dead jobs of each queue. Within a queue and priority, running jobs come first,
+# because workers claim the lowest positions and a requeued job gets a new one. So only the first rows are read from the
+# table, and the rest are counted in the index.
 QUEUES = Statement(
     sql="""
     WITH RECURSIVE line AS (
@@ -237,7 +238,8 @@ NAMES = Statement(
     """
 )
 
-# Returns at least one row, so that the caller gets the database's time even if no queue is paused.
+# Lists the paused queues. Returns at least one row, so that the caller gets the database's time even if no queue is
+# paused.
 PAUSES = Statement(
     sql="""
     SELECT clock.now, state.queue, state.paused_at, state.paused_by
@@ -284,7 +286,8 @@ AHEAD = Statement(
     """
 )
 
-# The lease column is not indexed (see `Message.Meta`), so this searches the front of each level for leased jobs.
+# Finds the ids of leased jobs. The lease column is not indexed (see `Message.Meta`), so this searches only the first
+# jobs of each queue and priority, which are the ones that workers claim.
 RUNNING = Statement(
     sql="""
     WITH RECURSIVE line AS (
@@ -329,8 +332,8 @@ RUNNING = Statement(
     """
 )
 
-# Searches only the jobs that are due first in each queue. Retries are normally due within minutes, so they are among
-# those.
+# Finds the jobs that are delayed for a given reason. Searches only the jobs that are due first in each queue. Retries
+# are normally due within minutes, so they are among those.
 SOONEST = Statement(
     sql="""
     WITH RECURSIVE later AS (
@@ -373,7 +376,8 @@ SOONEST = Statement(
     """
 )
 
-# Reads only the jobs that are due first in each queue. Overdue jobs, and retries due within minutes, are among those.
+# Counts the overdue and the retrying jobs of each queue. Reads only the delayed jobs that are due first. Overdue jobs,
+# and retries due within minutes, are among those.
 DELAYS = Statement(
     sql="""
     WITH RECURSIVE later AS (

@@ -8,14 +8,15 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues import delayed, sql, wake
 from django_pgbus.queues.message import Level
 
-BATCH: Final = 1000  # rows per sweep
+BATCH: Final = 1000  # the most rows that one call of a sweep moves or deletes
 
 
 def find_levels() -> int:
     """
-    Register the levels of all jobs in the messages table, and return how many level rows were added or refreshed.
+    Record each queue and priority that has jobs in `pgbus_levels`, and return how many rows were added or refreshed.
 
-    A level can be missing if a job was inserted with raw SQL, or if its producer died right after the commit.
+    Workers claim only from the combinations listed in that table. One can be missing if a job was inserted with raw SQL,
+    or if its producer died right after the commit.
 
     Locks: levels.
     """
@@ -31,7 +32,11 @@ def move_forgotten() -> int:
 
 
 def forget_levels() -> int:
-    """Delete empty levels that have not been used for a day, and return the count. Locks: levels (skipping)."""
+    """
+    Delete the `pgbus_levels` rows of queues and priorities that are empty and unused for a day, and return the count.
+
+    Locks: levels (skipping).
+    """
     return sql.FORGET_LEVELS.count(limit=BATCH)
 
 

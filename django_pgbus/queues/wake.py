@@ -25,12 +25,13 @@ from django_pgbus.queues.message import Level
 # A process sends at most one NOTIFY per queue and priority in this interval. A notified worker keeps polling for a
 # little longer than this, to find the jobs whose notification was suppressed.
 COALESCE: Final = 0.050  # seconds
-# A process writes the row of a level that it uses at most this often.
+# The minimum time between two writes, by one process, of the `pgbus_levels` row that tells workers that a queue and
+# priority are in use.
 LEVEL_CACHE_SECONDS: Final = 60.0
 
 
 class _Sent:
-    """The notifications and levels that this process sent recently. It only avoids repeats, so it is safe to clear."""
+    """The NOTIFYs and `pgbus_levels` writes that this process made recently. It only avoids repeats: clearing it is safe."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -64,7 +65,11 @@ _sent = _Sent()
 
 
 def forget_announced() -> None:
-    """Clear the cache of registered levels, so that each is written again. Call this when their rows may have been lost."""
+    """
+    Forget which `pgbus_levels` rows this process has written, so that it writes them again when it next needs them.
+
+    Call this when the rows may have been lost, for example after a failover.
+    """
     _sent.registered_at.clear()
 
 
@@ -74,7 +79,7 @@ def should_wake(key: tuple[str | int, ...], now: float) -> bool:
 
 
 class _NotifyWorkersHook:
-    """The levels and due times that one transaction notifies workers of after its commit."""
+    """A commit hook that collects where one transaction added jobs and when they are due, and then notifies workers."""
 
     __slots__ = ("began", "levels", "soonest", "spoken")
 
@@ -82,11 +87,16 @@ class _NotifyWorkersHook:
         self.spoken = False
         self.began = time.monotonic()
         self.levels: dict[Level, int] = {}
-        # monotonic due time per queue; not a delay, because the transaction may be long
+        # The monotonic time at which each queue's earliest new delayed job is due. A delay in seconds would be out of
+        # date by the end of a long transaction.
         self.soonest: dict[str, float] = {}
 
     def speak(self) -> None:
-        """Register the levels and notify workers. This is a method because Django logs a failing hook by its name."""
+        """
+        Record the queues and priorities in `pgbus_levels`, and notify workers.
+
+        This is a named method, not `__call__`, because Django logs a failing hook by its name.
+        """
         self.spoken = True
         now = time.monotonic()
         due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
@@ -133,7 +143,7 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
 
 
 def announce(levels: Iterable[Level]) -> None:
-    """Register levels in the levels table, skipping those that this process registered recently."""
+    """Record queues and priorities in `pgbus_levels` so that workers claim from them. Skip those recorded recently."""
     now = time.monotonic()
     if new := _sent.not_registered(levels, now):
         write_levels(new)
@@ -143,7 +153,7 @@ def announce(levels: Iterable[Level]) -> None:
 
 
 def write_levels(levels: Iterable[Level]) -> int:
-    """Insert or refresh level rows, and return how many were new or over ten minutes old. Locks: levels."""
+    """Insert or refresh `pgbus_levels` rows, and return how many were new or over ten minutes old. Locks: levels."""
     queues, priorities, suspects = zip(*levels, strict=True) if (levels := list(levels)) else ((), (), ())
     return sql.REGISTER_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
 
@@ -152,8 +162,8 @@ def notify(notifications: list[list[Any]]) -> bool:
     """
     Send notifications to all workers. A notification holds names and numbers, never a job's arguments.
 
-    Return True if the database has restarted or failed over since the last call. The new server may lack levels that
-    this process registered, so the cache of registered levels is cleared.
+    Return True if the database has restarted or failed over since the last call. The new server may lack `pgbus_levels`
+    rows that this process wrote, so the process forgets that it wrote them.
     """
     if not notifications:
         return False
@@ -169,7 +179,7 @@ def notify(notifications: list[list[Any]]) -> bool:
 
 
 def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
-    """Register levels and notify workers, given the (queue, priority, suspect, position) of already committed jobs."""
+    """Notify workers of committed jobs, given as (queue, priority, suspect, position), and update `pgbus_levels`."""
     lowest: dict[Level, int] = {}
     for queue, priority, suspect, position in rows:
         level = Level(queue, priority, suspect)

@@ -21,7 +21,7 @@ class Wanted(NamedTuple):
 
 
 class KeyHolder(NamedTuple):
-    """A uniqueness key, with the id and the delivery number of the job that holds it."""
+    """A uniqueness key, with the id of the job that holds it and that job's delivery number (which identifies the run)."""
 
     key: str
     message: int
@@ -57,10 +57,10 @@ def hold(key: str, name: str, batch: int) -> bool:
 
 def reserve(waiters: Iterable[tuple[str, int]]) -> None:
     """
-    Reserve keys for jobs that were just promoted, so that newer jobs cannot take the keys first.
+    Reserve uniqueness keys for jobs that waited for them and are now queued, so that newer jobs cannot take them first.
 
-    `waiters` contains (key, job id) pairs. A reservation lasts for one lease period, and does not apply while the job's
-    queue is paused. A key that another job has taken in the meantime stays with that job.
+    `waiters` contains (key, job id) pairs. A reservation lasts for `VISIBILITY_TIMEOUT` seconds, and does not apply
+    while the job's queue is paused. A key that another job has taken in the meantime stays with that job.
 
     Locks: none.
     """
@@ -89,7 +89,7 @@ def holders(keys: Sequence[str]) -> dict[str, int]:
 
 
 def silent(keys: Sequence[str], lease: float) -> list[KeyHolder]:
-    """Return the holders of these `while_executing` keys that have no valid lease. Other jobs may take over their keys."""
+    """Return the jobs that hold one of these `while_executing` keys without a valid lease, and so can lose it."""
     return [KeyHolder(*row) for row in sql.SILENT.tuples(keys=list(keys), lease=f"{lease} seconds")] if keys else []
 
 

@@ -17,8 +17,9 @@ class UniquenessKey(models.Model):
         UNTIL_FINISHED = "until_finished", _("until the batch is finished")
 
     key = models.TextField(_("key"), primary_key=True)
-    name = models.TextField(_("original key"), db_default="")  # the original key, if `key` is a hash
-    message_id = models.BigIntegerField(_("job"))  # a batch id if the strategy is `until_finished`
+    # The readable form of the key, if `key` is a hash or contains a secret (which is masked here). Otherwise empty.
+    name = models.TextField(_("original key"), db_default="")
+    message_id = models.BigIntegerField(_("job"))  # the job's id, or a batch's id if the strategy is `until_finished`
     delivery = models.IntegerField(_("delivery"), null=True)
     strategy = models.CharField(_("strategy"), max_length=20, choices=Strategy)
     queue = models.CharField(_("queue"), max_length=200)

@@ -10,9 +10,9 @@ handle several keys. The cleanup sweep skips locked rows.
 
 from django_pgbus.postgres import Statement
 
-# Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a row
-# twice in one statement. A job may reuse an existing row with its own id, which comes from an earlier delivery or from a
-# reservation.
+# Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a
+# row twice in one statement. If the key's row already names the same job, the job gets the key. Such a row is left by an
+# earlier run of the job, or was inserted by RESERVE.
 TAKE = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys AS held (key, name, message_id, delivery, strategy, queue)
@@ -71,7 +71,8 @@ FREE = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Reserve keys for promoted jobs that no worker has claimed yet. A reservation is a row with a NULL `delivery`.
+# Reserve keys for jobs that waited for them and are now queued, but that no worker has claimed yet. A reservation is a
+# row with a NULL `delivery`.
 RESERVE = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)

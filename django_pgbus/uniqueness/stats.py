@@ -16,7 +16,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.uniqueness import stats_sql
 
 LIMIT: Final = 1_000_000
-REACH: Final = 100_000  # a lower count limit, for callers that need a fast answer
+REACH: Final = 100_000  # a smaller `limit` for `total()`, for callers that need a fast answer
 MAX_KEYS: Final = 100
 UNTIL_FINISHED: Final = "until_finished"
 
@@ -64,7 +64,7 @@ def locks(search: str = "", most: int = MAX_KEYS) -> list[LockStats]:
 
 
 def lock(key: str) -> LockStats | None:
-    """Return the details of a key, given in its stored form, or None if the key is not held."""
+    """Return the details of a uniqueness key, or None if it is not held. Pass the key as stored, which may be a hash."""
     return next((_lock(row) for row in stats_sql.KEYS.rows(keys=[key])), None)
 
 

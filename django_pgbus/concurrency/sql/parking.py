@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# For each key, read the next job to promote and the number of held slots, without locking. Jobs of paused queues are
-# ignored. `due_at` is NULL in all matching rows, and appears in ORDER BY only to match the index.
+# For each concurrency key, read the waiting job that is next to get a slot, and the number of held slots, without
+# locking. Jobs of paused queues are ignored. `due_at` is NULL in all matching rows, and appears in ORDER BY only to
+# match the index.
 LOOK = Statement(
     sql="""
     SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
@@ -33,7 +34,7 @@ LOOK = Statement(
     """
 )
 
-# List the distinct keys that parked jobs wait for, using a loose index scan.
+# List the distinct concurrency or uniqueness keys that jobs wait for, using a loose index scan.
 WAITED_FOR = Statement(
     sql="""
     WITH RECURSIVE waited AS (
@@ -65,7 +66,7 @@ WAITED_FOR = Statement(
     """
 )
 
-# Count the parked jobs that get a slot before a newly enqueued job. Counting stops at the key's limit.
+# Count the waiting jobs that get a slot before a newly enqueued job. Counting stops at the key's limit.
 PARKED_BEFORE = Statement(
     sql="""
     SELECT wanted.key, count(parked.id) AS parked
@@ -83,8 +84,8 @@ PARKED_BEFORE = Statement(
     """
 )
 
-# Lock the next jobs to promote for each key, and read the slot numbers in use. Run this after locking the semaphores, so
-# that the statement's snapshot includes every slot that was assigned before the lock.
+# Lock the waiting jobs that are next to get a slot of each concurrency key, and read the slot numbers in use. Run this
+# after locking the semaphores, so that the statement's snapshot includes every slot that was assigned before the lock.
 CANDIDATES = Statement(
     sql="""
     SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints
@@ -114,8 +115,8 @@ CANDIDATES = Statement(
     locks=("blocked_executions",),
 )
 
-# Move parked jobs to the messages table, and create a slot for each job that is given a slot number. `constraints`
-# replaces the stored constraints of a job whose task no longer declares a limit.
+# Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
+# given a slot number. `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
 PROMOTE = Statement(
     sql="""
     WITH gone AS (
@@ -143,8 +144,8 @@ PROMOTE = Statement(
     locks=("blocked_executions",),
 )
 
-# Park claimed jobs without counting an attempt. A job is archived as discarded instead if an operator asked to discard
-# it, or if `dropped` gives a reason to drop it.
+# Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
+# is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it.
 PARK = Statement(
     sql="""
     WITH mine AS (
@@ -195,8 +196,8 @@ PARK = Statement(
     again=("messages",),
 )
 
-# Mark parked jobs as due once their scheduled time has passed. Their waiting time is measured from the scheduled time.
-# Only the returned rows are locked.
+# Mark jobs that wait for a slot or a uniqueness key as due once their scheduled time has passed. Their waiting time is
+# measured from the scheduled time. Only the returned rows are locked.
 MAKE_DUE = Statement(
     sql="""
     WITH due AS (
@@ -222,7 +223,7 @@ MAKE_DUE = Statement(
     locks=("blocked_executions",),
 )
 
-# Mark the parked jobs that an operator selected as due, ahead of their scheduled time.
+# Mark jobs that wait for a slot or a uniqueness key as due ahead of their scheduled time, at an operator's request.
 MAKE_DUE_NOW = Statement(
     sql="""
     WITH mine AS (
@@ -286,8 +287,8 @@ HAS_WAITERS = Statement(
     """
 )
 
-# Lock the next parked job for each uniqueness key. The same transaction then either promotes the job or makes it wait for
-# a concurrency slot.
+# Lock the next waiting job for each uniqueness key. The same transaction then either moves the job to its queue or makes
+# it wait for a concurrency slot.
 NEXT_FOR_KEY = Statement(
     sql="""
     SELECT wanted.key, best.id, best.semaphore
@@ -324,8 +325,8 @@ POINT_TO_SEMAPHORE = Statement(
     locks=("blocked_executions",),
 )
 
-# Lock the parked jobs of a key that an operator chose to discard. `up_to` and `seen_at` exclude jobs that were parked
-# after the operator saw the confirmation page.
+# Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
+# `seen_at` exclude jobs that began to wait after the operator saw the confirmation page.
 PARKED_OF_KEY = Statement(
     sql="""
     SELECT blocked.id

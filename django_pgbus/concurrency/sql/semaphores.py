@@ -11,10 +11,10 @@ MISSING = Statement(
     """
 )
 
-# SKIP LOCKED cannot skip another transaction's uncommitted INSERT, so a transaction takes an advisory lock on a key
-# before it creates the semaphore. It does so only for its first `most` keys, because tens of thousands of locks would
-# fill PostgreSQL's lock table. For further keys, the INSERT itself waits. The number of locks is kept in the setting
-# `pgbus.announced`, so a rollback resets the number when it releases the locks.
+# Take an advisory lock on each concurrency key whose semaphore row is about to be inserted. Other transactions can then
+# skip the key, which SKIP LOCKED cannot do for an uncommitted INSERT. A transaction locks only its first `most` keys,
+# because tens of thousands of locks would fill PostgreSQL's lock table. For further keys, the INSERT itself waits. The
+# number of locks is kept in the setting `pgbus.announced`, so a rollback resets the number when it releases the locks.
 WAIT_TO_CREATE = Statement(
     sql="""
     WITH before AS MATERIALIZED (

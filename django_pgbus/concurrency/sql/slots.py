@@ -70,7 +70,7 @@ STOP_LEASES = Statement(
     again=("semaphore_slots",),
 )
 
-# Delete the slots of jobs that have ended or were parked. This does not need the semaphore's lock.
+# Delete the slots of jobs that have ended or have left their queue to wait. This does not need the semaphore's lock.
 FREE = Statement(
     sql="""
     WITH mine AS (

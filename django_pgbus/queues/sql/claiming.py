@@ -2,9 +2,10 @@
 
 from django_pgbus.postgres import Statement
 
-# Locks only the rows that it returns: there is no sort above the inner LIMIT, and the outer LIMIT stops the inner scans
-# early. A suspect starts as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it
-# crashes the process before the first heartbeat.
+# Leases ready jobs to a worker. Locks only the rows that it returns: there is no sort above the inner LIMIT, and the
+# outer LIMIT stops the inner scans early. A suspect (a job whose previous worker crashed or stopped responding) starts
+# as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it crashes the process
+# before the first heartbeat.
 CLAIM = Statement(
     sql="""
     UPDATE pgbus_messages AS message
@@ -209,7 +210,7 @@ LEASES = Statement(
     """
 )
 
-# Locks the deliveries that are still leased, and returns their indexes in the given arrays. `patience` sets
+# Locks the jobs that the caller still has leased, and returns their indexes in the given arrays. `patience` sets
 # lock_timeout for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to
 # this statement too.
 LOCK_LEASED = Statement(
@@ -232,7 +233,7 @@ LOCK_LEASED = Statement(
 )
 
 # Locks jobs before their slot, key or event claim is taken away. A row that is already locked is skipped, because its
-# worker is alive or the job is being settled.
+# worker is alive or the job's outcome is being stored.
 LOCK_UNLESS_LOCKED = Statement(
     sql="""
     SELECT message.id

@@ -10,7 +10,8 @@ SEND = Statement(
     """
 )
 
-# The sequence assigns ids in row order, so the ids ascend in the order of the payloads.
+# Inserts one ready job per payload. The sequence assigns ids in row order, so the ids ascend in the order of the
+# payloads.
 SEND_MANY = Statement(
     sql="""
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload, batch_id)
@@ -22,7 +23,8 @@ SEND_MANY = Statement(
     """
 )
 
-# Jobs that are already due go straight to the messages table. `due_in` is relative to the database's clock.
+# Inserts jobs that have a due time. Those that are already due go straight to the messages table. `due_in` is relative
+# to the database's clock.
 SEND_LATER = Statement(
     sql="""
     WITH sent AS (

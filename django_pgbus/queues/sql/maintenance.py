@@ -16,7 +16,8 @@ REGISTER_LEVELS = Statement(
     locks=("levels",),
 )
 
-# This statement and the next use loose index scans: one probe per level or queue, however many jobs there are.
+# Lists each (queue, priority, suspect flag) that has jobs. This statement and FIND_DELAYED_QUEUES use loose index scans:
+# one probe per result row, however many jobs there are.
 FIND_LEVELS = Statement(
     sql="""
     WITH RECURSIVE used AS (
@@ -96,8 +97,8 @@ FORGET_LEVELS = Statement(
     locks=("levels",),
 )
 
-# NOTIFY takes a transaction id, so its commit would wait for a disk flush. synchronous_commit is turned off because a
-# notification lost in a crash only delays the job until the next poll.
+# Sends notifications to the workers. NOTIFY takes a transaction id, so its commit would wait for a disk flush.
+# synchronous_commit is turned off because a notification lost in a crash only delays the job until the next poll.
 NOTIFY = Statement(
     sql="""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note),
@@ -107,8 +108,8 @@ NOTIFY = Statement(
     """
 )
 
-# An enqueue usually sends a single notification, and it adds to the job's start latency. Without an array it is quicker
-# to plan.
+# NOTIFY for a single notification, which is what an enqueue usually sends. Without an array the statement is quicker to
+# plan, so the job starts sooner.
 NOTIFY_ONE = Statement(
     sql="""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text),

@@ -2,9 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# Requeues jobs whose delivery ended without an outcome. Either the worker gave the job back (no attempt is counted), or
-# its process died (the job may become a suspect). `claimed_at` may be NULL if the caller has read and locked the row in
-# this transaction.
+# Requeues jobs whose claim ended without an outcome. Either the worker gave the job back (no attempt is counted), or its
+# process died (the job may be marked as a suspect, to be rerun in isolation). `claimed_at` may be NULL if the caller has
+# read and locked the row in this transaction.
 REQUEUE = Statement(
     sql="""
     WITH mine AS (
@@ -51,7 +51,8 @@ REQUEUE = Statement(
 )
 
 # Finds the jobs that an exited process still has leased. The worker column is not indexed, because a claim would then
-# not be a HOT update. Searching the front of each level is enough, since workers claim the lowest positions first.
+# not be a HOT update. Searching the first jobs of each queue and priority is enough, since workers claim the lowest
+# positions first.
 HELD_BY = Statement(
     sql="""
     SELECT front.id, front.delivery, (extract(epoch FROM front.claimed_at) * 1000000)::bigint AS claimed_at
@@ -76,9 +77,9 @@ HELD_BY = Statement(
     """
 )
 
-# Requeues, as suspects, the jobs whose expired leases a poll has found. The delivery number is not incremented: the
-# missing lease blocks writes from the old worker until the next claim increments it. If a suspect was running in the
-# same process, only the suspect's attempt counts.
+# Requeues the jobs whose expired leases a poll has found, and marks them as suspects, to be rerun in isolation. The
+# delivery number is not incremented: the missing lease blocks writes from the old worker until the next claim increments
+# it. If one of a process's running jobs was already a suspect, only that job is charged an attempt.
 REQUEUE_EXPIRED = Statement(
     sql="""
     WITH lapsed AS (
@@ -127,8 +128,8 @@ REQUEUE_EXPIRED = Statement(
     locks=("messages",),
 )
 
-# Archives jobs as discarded, instead of requeueing them, if they have a discard request and their delivery ended
-# without an outcome. A locked row is skipped. A later poll finds that job when its lease has expired.
+# Archives jobs as discarded, instead of requeueing them, if they have a discard request and their claim ended without an
+# outcome. A locked row is skipped. A later poll finds that job when its lease has expired.
 DISCARD_MARKED = Statement(
     sql="""
     WITH mine AS (

@@ -2,8 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
-# The arrays are sorted by id and each row is found through the primary key, so rows are locked in ascending order.
-# A stale worker cannot settle a job: the delivery number and claim time must match, and the job must still be leased.
+# Archives jobs that succeeded. The arrays are sorted by id and each row is found through the primary key, so rows are
+# locked in ascending order. A worker that has lost a job cannot archive it: the delivery number and claim time must
+# match, and the job must still be leased.
 SUCCEED = Statement(
     sql="""
     WITH done AS (
@@ -164,10 +165,10 @@ SKIP = Statement(
     again=("messages",),
 )
 
-# Finds the last settled delivery of each job, for a worker that lost the reply to its COMMIT. A rescheduled job may
-# already be ready again, or even claimed again, so the messages table is searched too. A requeued job does not match by
-# mistake, because it is either a suspect or has a higher delivery number. The caller compares `enqueued_at`, since a
-# different job can get the same id after a failover.
+# Finds the delivery number of each job's last run whose outcome was stored, for a worker that lost the reply to its
+# COMMIT. A rescheduled job may already be ready again, or even claimed again, so the messages table is searched too. A
+# requeued job does not match by mistake, because it either has its `suspect` flag set or has a higher delivery number.
+# The caller compares `enqueued_at`, since a different job can get the same id after a failover.
 SETTLED = Statement(
     sql="""
     SELECT id, delivery, (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at

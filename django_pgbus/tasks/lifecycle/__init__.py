@@ -12,8 +12,11 @@ Each function is one transaction unless its docstring states otherwise. Inside t
 transaction. The `Locks:` line of a docstring lists the tables in which the function locks rows, in the order that
 `postgres/locks.py` prescribes; "(skipping)" means SKIP LOCKED.
 
-A worker identifies its delivery by a `Token`. If the job has been requeued or claimed again since then, the function
-leaves that job unchanged and omits it from its result.
+A parked job is one that waits outside its queue for a concurrency slot or a uniqueness key. To promote it is to move it
+to its queue.
+
+A delivery is one claim of a job, which the worker identifies by a `Token`. If the job has been requeued or claimed again
+since then, the function leaves that job unchanged and omits it from its result.
 """
 
 from django_pgbus.tasks.lifecycle.acquiring import claim, pick_up

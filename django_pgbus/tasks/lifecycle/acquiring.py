@@ -27,9 +27,9 @@ class _Acquired(NamedTuple):
     """The result of one transaction that acquires slots and keys, and what to check after its commit."""
 
     picked: PickedUp
-    semaphores: set[str]  # concurrency keys whose parked jobs may now be promotable
-    unique_keys: set[str]  # likewise for uniqueness keys
-    batches: set[int]  # batches that may have lost their last job
+    semaphores: set[str]  # concurrency keys that may now have a free slot for a waiting job
+    unique_keys: set[str]  # uniqueness keys that may now be free for a waiting job
+    batches: set[int]  # batches whose last unfinished job may just have been discarded
 
 
 def claim(line: Line, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
@@ -48,15 +48,15 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     Acquire the slots, uniqueness keys and event claims that newly claimed jobs need, and return which jobs may run.
 
-    A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked again. If its
-    key is held, the job is parked or discarded, depending on `on_conflict`. Neither case counts as an attempt. A job
-    for an idempotent event handler claims its event, is skipped, or waits (see `event_claims`).
+    A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked (taken out of its
+    queue to wait). If its key is held, the job is parked or discarded, depending on `on_conflict`. Neither case counts
+    as an attempt. A job for an idempotent event handler claims its event, is skipped, or waits (see `event_claims`).
 
     A worker must not wait for an application's transaction. If another transaction has locked a job's row, slot or key,
     the job is reported as contested and the worker tries again later.
 
     Keys held by unresponsive workers are freed first, in an earlier transaction. Jobs that wait for a slot or key that
-    this call releases are promoted after the commit.
+    this call releases are moved to their queues after the commit.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -97,7 +97,8 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
         return event_claims.decide(subset, _lock_leased(subset, lock_timeout), known)
 
     if unresponsive := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
-        # A holder whose row is locked is skipped and keeps its claim for now.
+        # Requeue the jobs that claimed these events but whose workers stopped responding. A job whose row is locked is
+        # skipped, and keeps its claim on the event for now.
         list(all_or_each(unresponsive, requeue_holders))
     picked = PickedUp()
     for subset, decisions in all_or_each(deliveries, decide):
@@ -106,16 +107,23 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
 
 
 def _lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> set[Delivery]:
-    """Lock and return the deliveries that still hold their lease. Two deliveries may share a job id. Locks: messages."""
+    """
+    Lock the rows of these claimed jobs, and return the claims whose lease this worker still holds.
+
+    `deliveries` may contain an old and a new claim of the same job.
+
+    Locks: messages.
+    """
     return {deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), patience=lock_timeout)}
 
 
 def _after_acquiring(acquired: _Acquired) -> PickedUp:
-    """After the commit, mark the deliveries that have ended and promote the jobs that can now run."""
+    """After the commit, mark the jobs that this worker no longer holds, and queue the waiting jobs that can now run."""
     picked = acquired.picked
     for delivery in (*picked.parked, *picked.dropped, *picked.lost):
         delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
-    # A slot or key may have been freed while the job was being parked, so check again now that it is committed.
+    # Check for free slots and keys again. Another transaction may have freed one before this commit, when it could not
+    # yet see that these jobs are waiting.
     let_in_after_commit(acquired.semaphores, acquired.unique_keys, acquired.batches)
     return picked
 
@@ -123,7 +131,11 @@ def _after_acquiring(acquired: _Acquired) -> PickedUp:
 def _acquire_slot_and_key(
     deliveries: Sequence[Delivery], bound: dict[Delivery, Constraints], lock_timeout: str | None
 ) -> _Acquired:
-    """Give each delivery both its slot and its key, or else park or discard it. Call this inside a transaction."""
+    """
+    Give each claimed job both its concurrency slot and its uniqueness key, or else make it wait or discard it.
+
+    Call this inside a transaction. `bound` holds the constraints of each job.
+    """
     picked = PickedUp()
     leased = _lock_leased(deliveries, lock_timeout)
     limited = {delivery.id for delivery in leased if bound[delivery].limit}

@@ -18,11 +18,16 @@ from django_pgbus.tasks import constraints, sql
 from django_pgbus.tasks.outcomes import Enqueued, Entered, HeldElsewhere, LimitReached, NewWork
 from django_pgbus.uniqueness import keys
 
-MAX_KEY_TRIES: Final = 3  # how often to try for a key whose holder finishes before its id can be read
+# The most tries to take a uniqueness key. A try is repeated if the job that held the key ends before its id can be read.
+MAX_KEY_TRIES: Final = 3
 
 
 class Candidate:
-    """One job that awaits admission. A redriven job also passes its id, delivery number, errors and enqueue time."""
+    """
+    A job to be enqueued if its uniqueness key and concurrency limit allow it.
+
+    A dead letter that is enqueued again also passes its id, delivery number, errors and enqueue time.
+    """
 
     def __init__(
         self,
@@ -43,14 +48,16 @@ class Candidate:
 
     @property
     def needs_slot_now(self) -> bool:
-        """Return True if the job is rejected, instead of parked, when its limit has no free slot."""
+        """Return True if the job is rejected, instead of made to wait, when its concurrency limit has no free slot."""
         limit = self.work.constraints.limit
         return limit is not None and limit.on_conflict != "block"
 
 
 class Admission:
     """
-    Admits a list of jobs: reserves their slots, inserts them with their keys, and looks up the holders of conflicting keys.
+    Enqueues the jobs of a list that their concurrency limits and uniqueness keys allow, and rejects the others.
+
+    It reserves the slots, inserts the jobs with their keys, and looks up which jobs hold the conflicting keys.
 
     If these steps must be repeated, the previous try is rolled back first. All keys that a call holds were therefore
     taken by one statement, in ascending order, so two calls cannot deadlock.
@@ -59,10 +66,10 @@ class Admission:
     def __init__(self, candidates: Sequence[Candidate]) -> None:
         self._candidates = candidates
         self._keys = {one: key for one in candidates if (key := one.work.constraints.until_executed) is not None}
-        self.semaphores: set[str] = set()  # concurrency keys to run a promotion check for after the commit
+        self.semaphores: set[str] = set()  # concurrency keys whose free slots must be assigned after the commit
 
     def decide(self) -> list[Entered]:
-        """Admit or reject each job, and return the outcomes in the order of the jobs."""
+        """Enqueue or reject each job, and return the outcomes in the order of the jobs."""
         # A single job that locks no semaphore leaves nothing to roll back if it is rejected, so it needs no savepoint.
         needs_savepoint = any(one.needs_slot_now for one in self._candidates) or (
             bool(self._keys) and len(self._candidates) > 1
@@ -77,11 +84,11 @@ class Admission:
         with transaction.atomic(using=database()):
             is_final = self._try(tries)
             if not (is_final and any(isinstance(candidate.outcome, Enqueued) for candidate in self._candidates)):
-                transaction.set_rollback(True, using=database())  # This also releases the locks.
+                transaction.set_rollback(True, using=database())  # The rollback also releases the row locks.
         return is_final
 
     def _try(self, tries: int) -> bool:
-        """Set the outcome of each job. Return False if the outcomes are not final and the admission must be repeated."""
+        """Set the outcome of each job. Return False if the outcomes are not final and another try is needed."""
         for candidate in self._candidates:
             candidate.outcome = candidate.ordinal = None
         self._store(self._assign_slots(check_keys_first=tries > 1 and len(self._candidates) > 1))
@@ -96,9 +103,9 @@ class Admission:
             key = self._keys[candidate]
             if key.key not in holders:
                 if tries < MAX_KEY_TRIES:
-                    return False  # The holder finished after the conflict, so the key is free now.
+                    return False  # The job that held the key has just ended, so try again.
             elif candidate.ordinal is not None and self._limit(candidate).key in full:
-                return False  # The slot reserved for this rejected job can go to a job that found none.
+                return False  # Try again, so that this duplicate's slot can go to a job that found none.
             candidate.outcome = HeldElsewhere(key=key.name or key.key, holder=holders.get(key.key))
         return True
 
@@ -107,8 +114,8 @@ class Admission:
         Assign free slots to the jobs that need one now, and return the jobs that may go on to take their uniqueness key.
 
         A job is left out if an earlier job in this call wants the same key. With `check_keys_first`, jobs whose key is
-        already held are rejected here. Otherwise a bulk enqueue would be repeated for every holder that finishes
-        meanwhile.
+        already held are rejected here. Otherwise a bulk enqueue would be repeated each time a job that holds one of the
+        keys ends meanwhile.
         """
         free = self._reserve()
         holders = keys.holders([key.key for key in self._keys.values()]) if check_keys_first else {}
@@ -134,7 +141,8 @@ class Admission:
         limits = [self._limit(candidate) for candidate in self._candidates if candidate.needs_slot_now]
         if not limits:
             return {}
-        # Other processes skip a locked semaphore when they promote jobs, so this caller must check it after the commit.
+        # Remember to assign these keys' free slots to waiting jobs after the commit. Other processes skip the keys while
+        # this transaction has them locked.
         self.semaphores |= {limit.key for limit in limits}
         return slots.reserve([limit.key for limit in limits], {limit.key: limit.terms for limit in limits})
 
@@ -169,8 +177,8 @@ class Admission:
             candidate.outcome = Enqueued(row.id, row.enqueued_at)
             level = Level(row.queue, row.priority)
             if row.parks and row.due_in is None:
-                # A job in a paused queue cannot be promoted, and a check would only scan past all the jobs parked
-                # there.
+                # The job waits for a slot, so look for a free one after the commit, unless its queue is paused. Jobs of
+                # a paused queue get no slots, and the search would read all of them for nothing.
                 if not row.is_paused:
                     self.semaphores.add(self._limit(candidate).key)
             elif row.due_in is not None:

@@ -33,14 +33,15 @@ from django_pgbus.uniqueness import keys
 
 Outcome = TypeVar("Outcome", Success, PutOff, GaveUp)
 
-# The settling statements return plain tuples, because naming the columns would cost time for every job.
+# Row types of the statements that store a job's outcome. They are plain tuples, because naming the columns would cost
+# time for every job.
 _SucceededRow = tuple[int, int | None]  # job id, batch id
 _FailedRow = tuple[int, bool, int | None]  # job id, whether it was discarded instead, batch id
 Row = TypeVar("Row", _SucceededRow, _FailedRow)
 
 
 class _SettledJob(NamedTuple):
-    """A row of a settling statement, with named columns. Built only for jobs with constraints or a batch."""
+    """The result row of a job whose outcome was just stored, with named columns. Used only with constraints or batches."""
 
     id: int
     discarded: bool
@@ -53,10 +54,10 @@ class _SettledJob(NamedTuple):
 
 def succeed(successes: Sequence[Success], now: float) -> set[int]:
     """
-    Archive jobs that ran successfully, and return the ids of those whose delivery was still current.
+    Archive jobs that ran successfully, and return the ids of those that this worker still had leased.
 
-    A job's event claim is completed in the same transaction. If another delivery has taken over that claim, the run is
-    superseded and its result is not stored. `now` is the current monotonic time.
+    A job's event claim is completed in the same transaction. If another run has taken over that claim, this run's result
+    is not stored. `now` is the current monotonic time.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -79,8 +80,8 @@ def put_off(reschedules: Sequence[PutOff], now: float) -> dict[int, bool]:
     """
     Reschedule jobs that failed or snoozed.
 
-    Return {job id: True if it was discarded instead} for the deliveries that were still current. A failed job keeps its
-    slot. A snoozed job releases its slot and is parked until it is due.
+    Return {job id: True if it was discarded instead} for the jobs that this worker still had leased. A failed job keeps
+    its slot. A snoozed job releases its slot and waits for a new one once it is due.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -138,7 +139,7 @@ def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
     """
     Move jobs to the dead letters.
 
-    Return {job id: True if it was discarded instead} for the deliveries that were still current.
+    Return {job id: True if it was discarded instead} for the jobs that this worker still had leased.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -157,7 +158,7 @@ def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
 
 
 class _ClaimsLost(Exception):
-    """Rolls back a settlement because other deliveries have taken over the event claims of the jobs in `ids`."""
+    """Rolls back the archiving of successful jobs because other runs have taken over the events of the jobs in `ids`."""
 
     def __init__(self, ids: set[int]) -> None:
         self.ids = ids
@@ -171,7 +172,7 @@ def _settle(
     succeeded: bool = False,
 ) -> list[Row]:
     """
-    Run the statement in `settle`, and return its rows.
+    Store the outcomes of jobs by calling `settle`, which runs one SQL statement, and return that statement's rows.
 
     The same transaction releases the jobs' slots, keys and event claims, and updates the counts of their batches. If no
     job has constraints or a batch, the statement runs alone, without BEGIN. With `will_run_again`, jobs that were not
@@ -210,7 +211,7 @@ def _settle(
 
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
-    """Return the ids of the deliveries whose outcome is already stored. Use this after losing the reply to a COMMIT."""
+    """Return the ids of the claimed jobs whose outcome is already stored. Use this after losing the reply to a COMMIT."""
     by_id = {d.id: d for d in deliveries}
     rows = [row for row in sql.SETTLED.rows(ids=sorted(by_id)) if by_id[row.id].enqueued_at == moment(row.enqueued_at)]
     return {row.id for row in rows if by_id[row.id].delivery == row.delivery}
@@ -223,8 +224,8 @@ def fail_timed_out(
     Record a timeout for a job whose process was killed because the job exceeded its hard time limit.
 
     The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
-    attempts left. Return that outcome, or None if the delivery is no longer current or an operator has discarded the
-    job. If `claimed_at` is None, any claim with this delivery number matches.
+    attempts left. Return that outcome, or None if the job has been requeued or claimed again, or if an operator has
+    discarded the job. If `claimed_at` is None, any claim with this delivery number matches.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """

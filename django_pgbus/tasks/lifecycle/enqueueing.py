@@ -1,4 +1,4 @@
-"""Enqueue new jobs, and redrive dead letters."""
+"""Enqueue new jobs, and enqueue dead letters again ("redrive" them)."""
 
 from __future__ import annotations
 
@@ -79,9 +79,10 @@ def enter(works: Sequence[NewWork]) -> list[Entered]:
     """
     Enqueue unique or limited jobs in the caller's transaction, and return an outcome for each.
 
-    Each job is admitted or rejected individually. An admitted job gets everything that it needs at enqueue: its
+    Each job is accepted or rejected individually. An accepted job gets everything that it needs at enqueue: its
     `until_executed` key and, with `on_conflict` set to `discard` or `raise`, its slot. With `block`, a limited job is
-    parked, and promoted after the commit if a slot is free. All jobs of one call must have the same due time.
+    stored as waiting for a slot, and moves to its queue after the commit if a slot is free. All jobs of one call must
+    have the same due time.
 
     If another open transaction has taken a key, this call waits for that transaction. All jobs are inserted by one
     statement, however many there are. With several statements, two callers could take the same keys in opposite order
@@ -106,7 +107,8 @@ def redrive(ids: Iterable[int]) -> Redriven:
     def transition() -> tuple[Redriven, list[ReadyRow]]:
         with transaction.atomic(using=database()):
             letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
-            # A job with invalid constraints skips admission. It then fails and is dead-lettered with that error.
+            # The jobs whose uniqueness key or concurrency limit must be checked at enqueue. A job whose stored
+            # constraints are invalid is enqueued unchecked. It then fails and is dead-lettered with that error.
             bound = {
                 letter.id: one for letter in letters if (one := constraints.readable(letter.constraints)).at_entrance
             }

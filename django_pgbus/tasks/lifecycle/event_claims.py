@@ -11,8 +11,8 @@ Before it runs, the job must claim the pair (event, handler). The existing claim
 | Live, held by this job, a missing job or a job being discarded | Wait for it to expire: this may be the event's only job |
 | Completed, according to the database or this process's cache | Skip |
 
-A job that must wait is rescheduled. A suspect stays with its worker instead, because the delayed table has no suspect
-flag.
+A job that must wait is rescheduled. A suspect (a job whose previous worker crashed or stopped responding) stays with its
+worker instead, because the delayed table has no suspect flag.
 """
 
 from __future__ import annotations
@@ -32,27 +32,30 @@ from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.outcomes import PickedUp
 
-MAX_CLAIM_TRIES: Final = 3  # how often to try for an event whose claim is deleted between the insert and the read
-EXPIRY_MARGIN_SECONDS: Final = 0.05  # extra wait after another claim's lease expires
+# The most tries to claim an event. A try is repeated if the conflicting claim is deleted before it can be read.
+MAX_CLAIM_TRIES: Final = 3
+EXPIRY_MARGIN_SECONDS: Final = 0.05  # added to a job's wait for another claim on its event to expire
 
 
 def claims(delivery: Delivery) -> bool:
-    """Return True if the delivery is for an idempotent event handler, and so must claim its event before it runs."""
+    """Return True if the job runs an idempotent event handler, and so must claim its event before it runs."""
     return delivery.event is not None and constraints.readable(delivery.constraints).idempotent
 
 
 @dataclass(slots=True)
 class EventDecisions:
-    """The decisions for deliveries that tried to claim their events, with the details that the signals report."""
+    """Which event handler jobs run, are skipped or wait after trying to claim their events, with details for the signals."""
 
     picked: PickedUp = field(default_factory=PickedUp)
-    skipped: list[tuple[Delivery, str, float | None]] = field(default_factory=list)  # reason, age of the claim
-    waiting: list[tuple[Delivery, float]] = field(default_factory=list)  # seconds to wait
-    taken_over: list[tuple[Delivery, float]] = field(default_factory=list)  # age of the claim
+    # (job, reason for skipping it, age in seconds of the existing claim on its event)
+    skipped: list[tuple[Delivery, str, float | None]] = field(default_factory=list)
+    waiting: list[tuple[Delivery, float]] = field(default_factory=list)  # (job, seconds to wait)
+    # (job, age in seconds of the expired claim that it took over)
+    taken_over: list[tuple[Delivery, float]] = field(default_factory=list)
 
     def send_signals(self) -> PickedUp:
         """Send the signals for these decisions and return the result. Call this after the commit."""
-        may_be_rolled_back = connections[database()].in_atomic_block  # for example in a TestCase
+        may_be_rolled_back = connections[database()].in_atomic_block  # True inside a TestCase, for example
         for delivery in (*self.picked.skipped, *self.picked.waiting, *self.picked.lost):
             delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
         for delivery, age in self.taken_over:
@@ -67,13 +70,13 @@ class EventDecisions:
 
 
 def look(deliveries: Sequence[Delivery]) -> dict[Key, Claim]:
-    """Read the existing claims on these deliveries' events without locking. Skip the events cached as completed."""
+    """Read the existing claims on these jobs' events without locking. Skip the events cached as completed."""
     return claim_table.look(key_of(delivery) for delivery in deliveries if delivery not in completed)
 
 
 def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, Claim]) -> EventDecisions:
     """
-    Claim each delivery's event if possible. Otherwise archive the job as skipped, or reschedule it to wait.
+    Claim each job's event if possible. Otherwise archive the job as skipped, or reschedule it to wait.
 
     The caller must have locked the message rows of `leased`. `known` is the result of `look`.
 
@@ -115,8 +118,8 @@ def _may_be_claimed(delivery: Delivery, current: Mapping[Key, Claim]) -> bool:
 
 
 def _decide_unclaimed(decisions: EventDecisions, delivery: Delivery, claim: Claim | None) -> None:
-    """Decide what happens to a delivery that could not claim its event."""
-    if claim is None or claim.silent:  # The claim has just changed, so the worker tries again shortly.
+    """Decide what happens to a job that could not claim its event: it is skipped, rescheduled or tried again shortly."""
+    if claim is None or claim.silent:  # The event's claim was just deleted or has expired: try again shortly.
         decisions.picked.contested.append(delivery)
     elif claim.completed:
         decisions.skipped.append((delivery, "completed", claim.age))

@@ -28,8 +28,8 @@ from django_pgbus.tasks.outcomes import Discarded, RunNow
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
-MAX_SLOTS_PER_RELEASE: Final = 10_000  # slots freed by one call of `release`
-MAX_DISCARDS_PER_TRANSACTION: Final = 500  # parked jobs
+MAX_SLOTS_PER_RELEASE: Final = 10_000  # the most concurrency slots that one call frees for a key
+MAX_DISCARDS_PER_TRANSACTION: Final = 500  # when discarding all jobs that wait for one concurrency or uniqueness key
 
 
 def run_now(ids: Iterable[int]) -> RunNow:
@@ -37,7 +37,8 @@ def run_now(ids: Iterable[int]) -> RunNow:
     Make jobs due immediately, and report the new state of each.
 
     A delayed job becomes ready at the back of its queue, and keeps its attempt count, error history, slot and key. A
-    job that is parked until a due time now competes for its slot or key. Other jobs are left unchanged.
+    scheduled job that still needs a concurrency slot or a uniqueness key starts to compete for it now. Other jobs are
+    left unchanged.
 
     Locks: delayed, blocked_executions.
     """
@@ -73,7 +74,7 @@ def hand_back_running(ids: Iterable[int], seen_at: datetime | None = None) -> li
 
 def release(key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None) -> int:
     """
-    Free the slots of a concurrency key, promote the jobs that wait for them, and return how many slots were freed.
+    Free the slots of a concurrency key, give them to waiting jobs, and return how many slots were freed.
 
     By default, a job that is running with a valid lease keeps its slot. With `even_running`, that job is requeued and
     loses its slot too. Its old run may continue until the worker finds out, so the limit can be exceeded for that time.
@@ -106,8 +107,9 @@ def discard(ids: Iterable[int]) -> Discarded:
         gone |= now_gone
         marked |= now_marked
         if wanted := sorted(asked - gone - marked):
-            # Check without locking whether a job has moved. Another round would lock messages after other tables,
-            # against the lock order, so it runs only when needed.
+            # Some jobs were not found. Check without locking whether they have just moved to another table, and retry
+            # only those. A retry locks `pgbus_messages` after other tables, against the lock order, so it runs only when
+            # needed.
             wanted = [row.id for row in sql.WAITING_OR_RUNNING.rows(ids=wanted)]
     return Discarded(settled=frozenset(gone), marked=frozenset(marked - gone), gone=asked - gone - marked)
 
@@ -131,7 +133,7 @@ def discard_parked(
     key: str, *, waits_for: str = "semaphore", up_to: int | None = None, seen_at: str | None = None
 ) -> int:
     """
-    Archive the jobs that are parked on one key as discarded, and return the count.
+    Archive the jobs that wait for one concurrency or uniqueness key as discarded, and return the count.
 
     `up_to` (the highest job id) and `seen_at` (by the database's clock) restrict this to the jobs that the operator
     saw. Locked rows are skipped. Jobs are discarded in chunks, each in a separate transaction.

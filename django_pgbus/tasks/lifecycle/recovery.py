@@ -1,4 +1,4 @@
-"""Make jobs ready again: delayed jobs that are due, and claimed jobs whose delivery ended without an outcome."""
+"""Make jobs ready again: delayed jobs that are due, and claimed jobs whose worker stored no outcome."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
     """
     Make due jobs ready, and return (queue, priority, suspect, position) for each delayed job that was moved.
 
-    Parked jobs that are due become eligible for promotion. Each of the two steps runs in a separate transaction.
+    Due jobs that still need a concurrency slot or a uniqueness key start to compete for it. Each of the two steps runs
+    in a separate transaction.
 
     Locks: delayed (skipping), blocked_executions (skipping).
     """
@@ -56,8 +57,8 @@ def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], li
     """
     Requeue claimed jobs without counting an attempt, skipping those that another transaction has locked.
 
-    Return the requeued ids and the skipped deliveries. A worker must not wait for an application's transaction, so it
-    tries the skipped deliveries again later.
+    Return the requeued ids and the skipped jobs. A worker must not wait for an application's transaction, so it tries
+    the skipped jobs again later.
 
     Locks: messages (skipping), semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -73,7 +74,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], li
 
 def _contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
     """
-    Return the deliveries that are still leased but whose row another transaction has locked.
+    Return the claimed jobs that are still leased but whose row another transaction has locked.
 
     Locks: messages (skipping).
     """
@@ -87,9 +88,9 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
     """
     Requeue the jobs of a worker process that has died, and return the ids of those that it still had leased.
 
-    Jobs that were running, or may have been, become suspects and are rerun in isolation. A job that had started is
-    charged an attempt. If a suspect was running in the process, only the suspect is charged, since it probably caused
-    the crash.
+    Jobs that were running, or may have been, are marked as suspects (possible causes of the crash) and are rerun in
+    isolation. A job that had started is charged an attempt. If one of the running jobs was already a suspect, only that
+    job is charged, since it probably caused the crash.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -110,13 +111,13 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
 
 
 def _running_suspects(held: Iterable[HeldMessage]) -> set[int]:
-    """Return the ids of the suspects that may have been running when the process died."""
+    """Return the ids of the jobs suspected of an earlier crash that may have been running when their process died."""
     return {message.id for message in held if message.suspect and message.started and message.running is not False}
 
 
 def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
     """
-    Requeue jobs whose leases have expired, as suspects, and return their ids.
+    Requeue jobs whose leases have expired, mark them to be rerun in isolation, and return their ids.
 
     Each lease is checked again under the row lock, so a job that was renewed meanwhile is left alone. A requeued job
     keeps its slot and its keys.
@@ -152,8 +153,8 @@ def presume_dead(limit: int) -> int:
     """
     Free the slots of running jobs that have had no heartbeat for their limit's `duration`, and return the count.
 
-    Before its slot is freed, each job is requeued as a suspect with a higher delivery number. The old run therefore
-    cannot store an outcome once another job has the slot.
+    Before its slot is freed, each job is requeued with a higher delivery number, to be rerun in isolation. The old run
+    therefore cannot store an outcome once another job has the slot.
 
     Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
@@ -166,9 +167,10 @@ def presume_dead(limit: int) -> int:
 
 def _free_slots(seen: Sequence[Seen], *, even_running: bool, only: Collection[tuple[int, int]] | None = None) -> int:
     """
-    Free the given slots, and return how many were freed. A holder that is leased to a worker is requeued first.
+    Free the given slots, and return how many were freed. If a worker has leased a slot's job, requeue the job first.
 
-    A holder with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists that delivery.
+    A job with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists its (job id,
+    delivery number).
     """
     if not seen:
         return 0

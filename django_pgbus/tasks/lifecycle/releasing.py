@@ -1,8 +1,8 @@
 """
-Release the slots and keys that jobs hold, and promote the parked jobs that wait for them.
+Release the slots and keys that jobs hold, and move the jobs that wait for them to their queues ("promote" them).
 
-Requeueing is here too because the steps call each other: promoting a job may take a key from an unresponsive holder,
-which requeues that holder and releases its other resources.
+Requeueing is here too because the steps call each other: promoting a job may take a key from a job whose worker is
+unresponsive, which requeues that job and releases its other resources.
 """
 
 from __future__ import annotations
@@ -32,12 +32,15 @@ from django_pgbus.tasks.lifecycle.rows import (
 )
 from django_pgbus.uniqueness import keys
 
-MAX_KEYS_PER_CALL: Final = 1000  # of each kind, per call of `let_in`; a sweep handles the rest
-MAX_WAITERS_PER_KEY: Final = 100  # parked jobs tried per free uniqueness key; a sweep handles the rest
+# The most concurrency keys, and the most uniqueness keys, whose waiting jobs are checked in one call of `let_in`; a
+# sweep handles the rest
+MAX_KEYS_PER_CALL: Final = 1000
+# The most waiting jobs that one call offers a free uniqueness key to. A periodic sweep handles the rest.
+MAX_WAITERS_PER_KEY: Final = 100
 
 
 class _Requeue(NamedTuple):
-    """A delivery to requeue. `claimed_at` may be None if this transaction has read and locked the job's row."""
+    """A claimed job to requeue. `claimed_at` may be None if this transaction has read and locked the job's row."""
 
     id: int
     delivery: int
@@ -47,10 +50,11 @@ class _Requeue(NamedTuple):
 
 
 class _KeyPromotion(NamedTuple):
-    """The result of promoting jobs that waited for uniqueness keys."""
+    """The result of giving free uniqueness keys to waiting jobs: the jobs now ready, and those that still need a slot."""
 
     ready: list[ReadyRow]
-    needs_slot: dict[str, tuple[int, str]]  # uniqueness key: (id of its next job, the semaphore that job now waits for)
+    # {uniqueness key: (id of its next job, the concurrency key whose slot that job now waits for)}
+    needs_slot: dict[str, tuple[int, str]]
 
 
 class _PromotionHook:
@@ -65,7 +69,7 @@ class _PromotionHook:
         self.batches: set[int] = set()
 
     def speak(self) -> None:
-        """Promote the jobs that wait for the collected keys, and finish the batches that have no jobs left."""
+        """Give the collected keys and slots to waiting jobs, and finish the batches that have no jobs left."""
         self.spoken = True
         try:
             let_in(self.semaphores, self.keys)
@@ -82,9 +86,10 @@ def settled(
     claimed: Sequence[tuple[int, int]] = (),
 ) -> None:
     """
-    Release the slots, uniqueness keys and event claims of settled jobs, and promote waiting jobs after the commit.
+    Release the slots, uniqueness keys and event claims of jobs that have stopped running.
 
-    Call this inside the transaction that settles the jobs.
+    Call this inside the transaction that stores the jobs' outcomes. After the commit, the freed slots and keys go to the
+    jobs that wait for them.
 
     ids: jobs that have ended. They release everything.
     waiting: jobs that will run again. They keep their slot (without its lease) and their `until_executed` key.
@@ -105,7 +110,7 @@ def let_in_after_commit(
     semaphores: Iterable[str], unique_keys: Iterable[str] = (), batches: Iterable[int] = ()
 ) -> None:
     """
-    Promote the jobs that wait for these keys, after the caller's transaction commits.
+    After the caller's transaction commits, queue the jobs that wait for these keys, as far as slots and keys are free.
 
     The given batches are finished then too, if all their jobs have ended. Outside a transaction, both happen
     immediately. With autocommit off, Django runs no commit hooks, and the periodic sweeps do this work instead.
@@ -126,10 +131,10 @@ def let_in_after_commit(
 
 def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
     """
-    Promote parked jobs whose concurrency slot or uniqueness key is free, and return the count.
+    Move waiting jobs to their queues if their concurrency slot or uniqueness key is free, and return the count.
 
-    Jobs are promoted by priority, and then oldest first. Each promotion runs in a separate transaction. One call does a
-    bounded amount of work and leaves the rest to the periodic sweep.
+    Jobs are moved by priority, and then oldest first. Each round of moves runs in a separate transaction. One call does
+    a bounded amount of work and leaves the rest to the periodic sweep.
 
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
@@ -166,7 +171,7 @@ def repair_batches(ids: Iterable[int]) -> int:
 
 
 def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
-    """Promote one parked job for each of these uniqueness keys that is free, and return the promoted rows."""
+    """Move one waiting job to its queue for each of these uniqueness keys that is free, and return the new rows."""
     rows: list[ReadyRow] = []
     for _ in range(MAX_WAITERS_PER_KEY):
         if not (wanted := set(parked.waited_for_among(wanted))):
@@ -184,14 +189,14 @@ def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
         )
         rows += got_slot
         got_slot_ids = {row.id for row in got_slot}
-        # A job that found no free slot now waits for its semaphore, so offer its key to the next parked job.
+        # A job that found no free slot keeps waiting for one, so offer its uniqueness key to the next waiting job.
         wanted = {key for key, (id, _) in needs_slot.items() if id not in got_slot_ids}
     return rows
 
 
 def _promote_for_free_keys(free: Sequence[str]) -> _KeyPromotion:
     """
-    Promote the next job for each free uniqueness key.
+    Move the next waiting job for each free uniqueness key to its queue, or make it wait for a slot if it needs one.
 
     If an open transaction has taken a key meanwhile, skip that key. It is checked again after that transaction, or by
     the periodic sweep.
@@ -212,7 +217,7 @@ def _promote_for_free_keys(free: Sequence[str]) -> _KeyPromotion:
 
 def _free_expired_keys(wanted: Sequence[str]) -> None:
     """
-    Free those of the given uniqueness keys whose holder has no valid lease. Requeue each holder first.
+    Free those of the given uniqueness keys that are held by a job without a valid lease. Requeue each such job first.
 
     Locks: messages (skipping), uniqueness_keys.
     """
@@ -236,8 +241,8 @@ def _requeue_expired(holders: Sequence[tuple[int, int]]) -> set[int]:
     """
     Requeue those of the given (job id, delivery number) pairs whose lease has expired, and return their job ids.
 
-    Requeueing increments the delivery number, so the old worker can no longer store an outcome. A locked row is
-    skipped, because its worker is alive or the job is being settled.
+    Requeueing increments the delivery number, so the old worker can no longer store an outcome. A locked row is skipped,
+    because its worker is alive or the job's outcome is being stored.
 
     Locks: messages (skipping).
     """
@@ -263,7 +268,7 @@ def _requeue(
     rows: Sequence[_Requeue], error_message: str = queue.WORKER_LOST_MESSAGE, *, keeps_claims: bool = False
 ) -> list[int]:
     """
-    Requeue deliveries, and return the ids of the requeued jobs. Jobs with a discard request are archived instead.
+    Requeue claimed jobs, and return the ids of the requeued jobs. Jobs with a discard request are archived instead.
 
     `error_message` is stored for runs that count as an attempt. With `keeps_claims`, event claims are not released.
     """

@@ -16,7 +16,7 @@ from django_pgbus.queues import wake
 
 
 class ReadyRow(Protocol):
-    """A job that has just become ready, as returned by RUN_NOW, REDRIVE, REQUEUE_EXPIRED and the promotions."""
+    """A job that has just become ready, as returned by RUN_NOW, REDRIVE, REQUEUE_EXPIRED and PROMOTE."""
 
     id: int
     queue: str
@@ -26,7 +26,7 @@ class ReadyRow(Protocol):
 
 
 class RequeuedRow(ReadyRow, Protocol):
-    """A row of REQUEUE."""
+    """A claimed job that was put back in its queue, as returned by REQUEUE."""
 
     constrained: bool
     event_id: UUID | None
@@ -43,7 +43,7 @@ class DiscardedRow(Protocol):
 
 
 class LeaseStateRow(Protocol):
-    """A row of LEASE_STATES."""
+    """The state of a job's lease, as returned by LEASE_STATES."""
 
     id: int
     delivery: int
@@ -71,7 +71,7 @@ class StoredJobRow(Protocol):
 
 
 class FoundJobRow(StoredJobRow, Protocol):
-    """A row of FIND."""
+    """A job and its state, from whichever table holds it, as returned by FIND."""
 
     state: str  # ready, running, delayed, parked, succeeded, discarded, skipped or dead
     attempts: int
@@ -79,7 +79,7 @@ class FoundJobRow(StoredJobRow, Protocol):
     finished_at: datetime | None
     result: str | None
     worker: UUID | None
-    note: str  # why the job is delayed or dead, what a parked job waits for, or the archive's note
+    note: str  # depends on `state`: why the job is delayed or dead, what it waits for, or the note archived with it
 
 
 def notify_ready(rows: Iterable[ReadyRow]) -> None:
