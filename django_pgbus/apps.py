@@ -76,7 +76,7 @@ def _forget_registered_levels(**kwargs: Any) -> None:
     """Forget which (queue, priority) pairs this process has registered, because `flush` empties their table."""
     from django_pgbus.queues import wake
 
-    wake.forget_announced()
+    wake.clear_level_cache()
 
 
 def _declare_subscriptions(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
@@ -106,4 +106,4 @@ def _declare_streams(*, using: str, apps: Any = installed, **kwargs: Any) -> Non
         if "plan" in kwargs:
             stream.declare()
         else:  # `flush` also sends post_migrate, but without a plan.
-            stream.declare_anew()
+            stream.declare_after_flush()

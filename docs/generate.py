@@ -109,7 +109,7 @@ def _log_lines() -> dict[str, str]:
     from django_pgbus import log, signals
 
     names = {id(value): name for name, value in vars(signals).items() if not name.startswith("_")}
-    return {names[id(signal)]: _log_line(receiver) for signal, receiver in log.LINES.items()}
+    return {names[id(signal)]: _log_line(receiver) for signal, receiver in log.RECEIVERS.items()}
 
 
 def _log_line(receiver: Callable[..., Any]) -> str:
@@ -811,13 +811,13 @@ def _column_notes(field: Any, meanings: dict[str, str]) -> str:
 
 def metrics() -> str:
     """Return the tables of metrics, section by section, from their declarations."""
-    from django_pgbus.observability.metrics import OF_THE_SCRAPE
+    from django_pgbus.observability.metrics import SCRAPE_METRICS
     from django_pgbus.observability.sections import SECTIONS
 
     parts = [
         f"## {section.title}\n\nSection `{section.name}`.\n\n{_metric_table(section.metrics)}" for section in SECTIONS
     ]
-    return "\n\n".join([*parts, f"## The scrape itself\n\n{_metric_table(OF_THE_SCRAPE)}"])
+    return "\n\n".join([*parts, f"## The scrape itself\n\n{_metric_table(SCRAPE_METRICS)}"])
 
 
 def _metric_table(declared: Iterable[Any]) -> str:

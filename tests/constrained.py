@@ -123,7 +123,7 @@ def keys() -> dict[str, int]:
     return dict(UniquenessKey.objects.values_list("key", "message_id"))
 
 
-def lapse_slots(*ids: int) -> None:
+def expire_slot_leases(*ids: int) -> None:
     """Make the slot leases of these jobs expire one second ago."""
     execute(
         "UPDATE pgbus_semaphore_slots SET leased_until = statement_timestamp() - interval '1 second'"
@@ -140,10 +140,10 @@ def make_parked_due(*ids: int) -> None:
     )
 
 
-def silence(*deliveries: Iterable[Any]) -> None:
+def expire_job_and_slot_leases(*deliveries: Iterable[Any]) -> None:
     """Expire the job and slot leases of these deliveries, as if their worker had stopped sending heartbeats."""
     ids = [delivery.id for delivery in deliveries]  # type: ignore[attr-defined]
-    from tests.line import lapse
+    from tests.line import expire_leases
 
-    lapse(*ids)
-    lapse_slots(*ids)
+    expire_leases(*ids)
+    expire_slot_leases(*ids)

@@ -75,7 +75,7 @@ def claim_of(event: UUID, handler: str = ONCE) -> ProcessedEvent | None:
     return ProcessedEvent.objects.filter(event_id=event, handler=handler).first()
 
 
-def silence_claim(event: UUID) -> None:
+def expire_event_claim(event: UUID) -> None:
     """Make the lease of an event's idempotency claim expire one second ago."""
     execute(
         "UPDATE pgbus_processed_events SET leased_until = statement_timestamp() - interval '1 second' WHERE event_id = %s",

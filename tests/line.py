@@ -16,13 +16,13 @@ from django_pgbus.concurrency import sql as concurrency_sql
 from django_pgbus.idempotency import sql as idempotency_sql
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import sql, wake
-from django_pgbus.queues.claimer import Line
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.claimer import Claimer
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
-from django_pgbus.tasks.outcomes import GaveUp, NewWork, PutOff, Success
+from django_pgbus.tasks.outcomes import DeadLettered, NewJob, Rescheduled, Success
 from django_pgbus.uniqueness import sql as uniqueness_sql
 from tests.sessions import execute
 
@@ -49,9 +49,9 @@ MODULES: dict[str, Any] = {
 
 
 @pytest.fixture(autouse=True)
-def long_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def long_server_uptime(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make PostgreSQL appear to have been up for a day, and reset this process's record of sent notifications."""
-    monkeypatch.setattr(wake, "_sent", wake._Sent())
+    monkeypatch.setattr(wake, "_sent", wake._RecentlySent())
     server_started(monkeypatch, "1 day")
 
 
@@ -61,11 +61,11 @@ def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
     for component, module in MODULES.items():
         for name, statement in list(vars(module).items()):
             if isinstance(statement, Statement) and UP_SINCE in statement.sql:
-                monkeypatch.setattr(module, name, changed(f"{component}.{name}", UP_SINCE, since))
+                monkeypatch.setattr(module, name, mutated_statement(f"{component}.{name}", UP_SINCE, since))
 
 
-def work(queue: str = "default", priority: int = 0, **more: Any) -> NewWork:
-    return NewWork(task="tests.jobs.noop", payload='{"args": [], "kwargs": {}}', queue=queue, priority=priority, **more)
+def work(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:
+    return NewJob(task="tests.jobs.noop", payload='{"args": [], "kwargs": {}}', queue=queue, priority=priority, **more)
 
 
 def put(number: int = 1, **more: Any) -> list[int]:
@@ -75,9 +75,9 @@ def put(number: int = 1, **more: Any) -> list[int]:
 
 
 def claim(
-    line: Line | None = None, limit: int = 100, levels: Iterable[Level] = (DEFAULT, SUSPECTS), worker: Any = None
+    line: Claimer | None = None, limit: int = 100, levels: Iterable[Level] = (DEFAULT, SUSPECTS), worker: Any = None
 ) -> list[Delivery]:
-    return lifecycle.claim(line or Line(), list(levels), limit, worker or uuid.uuid4(), LEASE)
+    return lifecycle.claim(line or Claimer(), list(levels), limit, worker or uuid.uuid4(), LEASE)
 
 
 def claim_one(**more: Any) -> Delivery:
@@ -94,7 +94,8 @@ def fail(*deliveries: Delivery, delay: float = 0.0, reason: str = "retry") -> di
     now = time.monotonic()
     error = None if reason == "snoozed" else ERROR
     return lifecycle.put_off(
-        [PutOff(delivery=d, delay=delay, reason=reason, error=error, ran_for=0.1, ended=now) for d in deliveries], now
+        [Rescheduled(delivery=d, delay=delay, reason=reason, error=error, ran_for=0.1, ended=now) for d in deliveries],
+        now,
     )
 
 
@@ -105,7 +106,7 @@ def snooze(*deliveries: Delivery, delay: float = 60.0) -> dict[int, bool]:
 def give_up(*deliveries: Delivery, reason: str = "exhausted") -> dict[int, bool]:
     now = time.monotonic()
     return lifecycle.give_up(
-        [GaveUp(delivery=d, reason=reason, error=ERROR, ran_for=0.1, ended=now) for d in deliveries], now
+        [DeadLettered(delivery=d, reason=reason, error=ERROR, ran_for=0.1, ended=now) for d in deliveries], now
     )
 
 
@@ -113,13 +114,13 @@ def hand_back(*deliveries: Delivery) -> list[int]:
     return lifecycle.hand_back([(d.id, d.delivery) for d in deliveries])
 
 
-def holding(*deliveries: Delivery) -> Held:
-    held = Held()
+def holding(*deliveries: Delivery) -> HeldDeliveries:
+    held = HeldDeliveries()
     held.add(deliveries)
     return held
 
 
-def lapse(*ids: int) -> None:
+def expire_leases(*ids: int) -> None:
     """Make the leases of these jobs expire one second ago."""
     execute(
         "UPDATE pgbus_messages SET leased_until = statement_timestamp() - interval '1 second' WHERE id = ANY (%s)",
@@ -151,19 +152,19 @@ def leased_for(id: int) -> float | None:
     return None if seconds is None else float(seconds)
 
 
-def changed(name: str, old: str, new: str = "") -> Any:
+def mutated_statement(name: str, old: str, new: str = "") -> Any:
     """
     Return a copy of a SQL statement with `old` replaced by `new`.
 
     `name` is a statement in `queues.sql`, or has a component prefix, as in `concurrency.FREE`.
     """
-    module, name = placed(name)
+    module, name = resolve_statement(name)
     statement: Any = getattr(module, name)
     assert old in statement.sql, f"{name} does not contain {old!r}"
     return replace(statement, sql=statement.sql.replace(old, new))
 
 
-def placed(name: str) -> tuple[Any, str]:
+def resolve_statement(name: str) -> tuple[Any, str]:
     """Resolve a name like `concurrency.FREE` to the statement's module and attribute name."""
     component, _, name = name.rpartition(".")
     return MODULES[component or "queues"], name
@@ -180,7 +181,7 @@ def fails_without(name: str, guard: str, instead: str = "") -> Callable[[Callabl
             if guarded:
                 test()
                 return
-            monkeypatch.setattr(*placed(name), changed(name, guard, instead))
+            monkeypatch.setattr(*resolve_statement(name), mutated_statement(name, guard, instead))
             with pytest.raises(AssertionError):
                 test()
 

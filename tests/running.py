@@ -12,20 +12,20 @@ from django.db import connections
 
 from django_pgbus.worker.config import ProcessPlan, parse_queues
 from django_pgbus.worker.process import WorkerProcess
-from django_pgbus.worker.shutdown import Demands, Level
+from django_pgbus.worker.shutdown import Level, ShutdownRequests
 
 
 def a_plan(queues: str = "*", threads: int = 4, **options: Any) -> ProcessPlan:
     """Return a plan for one process."""
     defaults: dict[str, Any] = {"database": "default", "lease": 30.0, "beat": 10.0, "poll": 0.2, "grace": 5.0}
-    return ProcessPlan(capsules=parse_queues(queues, threads=threads), **{**defaults, **options})
+    return ProcessPlan(queue_groups=parse_queues(queues, threads=threads), **{**defaults, **options})
 
 
-class InThread:
+class ThreadedWorker:
     """Runs a `WorkerProcess` in a thread of the test's process."""
 
     def __init__(self, plan: ProcessPlan) -> None:
-        self.asked = Demands()
+        self.asked = ShutdownRequests()
         self.id = uuid.uuid4()
         self.process = WorkerProcess(plan, self.id, None, None, "test", self.asked)
         self.code: int | None = None
@@ -52,9 +52,9 @@ class InThread:
 
 
 @contextmanager
-def a_worker(queues: str = "*", **options: Any) -> Iterator[InThread]:
+def a_worker(queues: str = "*", **options: Any) -> Iterator[ThreadedWorker]:
     """Run a worker for the duration of a `with` block."""
-    worker = InThread(a_plan(queues, **options))
+    worker = ThreadedWorker(a_plan(queues, **options))
     try:
         yield worker
     finally:
@@ -63,4 +63,4 @@ def a_worker(queues: str = "*", **options: Any) -> Iterator[InThread]:
 
 def run_burst(queues: str = "*", **options: Any) -> int | None:
     """Run a worker until the queues are empty."""
-    return InThread(a_plan(queues, burst=True, **options)).join()
+    return ThreadedWorker(a_plan(queues, burst=True, **options)).join()

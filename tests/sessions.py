@@ -14,7 +14,7 @@ from django.db import connection, connections, transaction
 from django.db.backends.postgresql.psycopg_any import IsolationLevel
 
 T = TypeVar("T")
-PATIENCE = 20.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
+TIMEOUT_SECONDS = 20.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
 POOLED = "PGBUS_TEST_DIRECT_URL" in os.environ  # Behind a pooler, sessions are identified by name instead of pid.
 BLOCKED = """
     SELECT EXISTS (
@@ -54,7 +54,7 @@ class Session:
 
     def do(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
         """Run a call in the session's thread and return its result."""
-        return self.begin(call, *args, **kwargs).result(PATIENCE)
+        return self.begin(call, *args, **kwargs).result(TIMEOUT_SECONDS)
 
     def begin(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> Future[T]:
         """Start a call in the session's thread and return a future. Use this for calls that may block."""
@@ -80,7 +80,7 @@ class Session:
 
     def wait_until_blocked(self) -> None:
         """Wait until the session's statement is blocked by another session's lock."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while not self.is_blocked():
             assert time.monotonic() < deadline, "Timed out waiting for the session to block on a lock."
 
@@ -99,7 +99,7 @@ class Session:
 
 def until(true: Callable[[], Any]) -> None:
     """Poll until the callable returns a true value. Fail the test on timeout."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not true():
         assert time.monotonic() < deadline, "Timed out waiting for the condition."
         time.sleep(0.005)
@@ -117,7 +117,7 @@ def sessions(number: int = 1) -> Iterator[Any]:
 
 
 @contextmanager
-def strict_session() -> Iterator[Session]:
+def repeatable_read_session() -> Iterator[Session]:
     """Yield a session that uses REPEATABLE READ, which a project can configure in `OPTIONS`."""
     with mock.patch.dict(connection.settings_dict["OPTIONS"], isolation_level=IsolationLevel.REPEATABLE_READ):
         one = Session()

@@ -63,7 +63,7 @@ def _embedded(name: str) -> dict[str, Any]:
     keep = "PGBUS_TEST_PGDATA" in os.environ and not needs_its_own
     if not keep:  # Subprocesses inherit both variables, so they share this server.
         os.environ[MADE_FOR] = worker or "run"
-        os.environ["PGBUS_TEST_PGDATA"] = str(place_for_a_run() / f"pgbus-test-{secrets.token_hex(4)}")
+        os.environ["PGBUS_TEST_PGDATA"] = str(temporary_server_directory() / f"pgbus-test-{secrets.token_hex(4)}")
     server = embedded_server(os.environ["PGBUS_TEST_PGDATA"], keep=keep, xid_epoch=XID_EPOCH)
     server.start(**SERVER)
     return server.database(name)
@@ -75,7 +75,7 @@ def server_is_shared() -> bool:
     return worker is not None and (bool(os.environ.get("DATABASE_URL")) or os.environ.get(MADE_FOR) != worker)
 
 
-def place_for_a_run() -> Path:
+def temporary_server_directory() -> Path:
     """Return the parent directory for a temporary server. Prefer /dev/shm, which halves the startup time."""
     memory = Path("/dev/shm")
     with contextlib.suppress(OSError):

@@ -9,7 +9,7 @@ from django.core import checks
 from django.core.management import call_command
 from django.db import models
 
-from django_pgbus.insights.models import Counts
+from django_pgbus.insights.models import HistogramField
 
 
 def test_models_pass_without_further_apps() -> None:
@@ -25,16 +25,16 @@ def test_no_migration_is_missing() -> None:
 
 def test_an_array_is_still_checked() -> None:
     related = models.ForeignKey("pgbus.RunCount", models.CASCADE)
-    assert "postgres.E002" in {message.id for message in of_a_model(Counts(related)).check()}
+    assert "postgres.E002" in {message.id for message in of_a_model(HistogramField(related)).check()}
 
 
 def test_a_database_sees_an_array() -> None:
-    _, path, _, values = Counts(models.BigIntegerField()).deconstruct()
+    _, path, _, values = HistogramField(models.BigIntegerField()).deconstruct()
     _, expected, _, plain = ArrayField(models.BigIntegerField()).deconstruct()
     assert (path, values.keys()) == (expected, plain.keys())
 
 
-def of_a_model(field: Counts) -> Counts:
+def of_a_model(field: HistogramField) -> HistogramField:
     field.set_attributes_from_name("counts")
     field.model = apps.get_model("pgbus", "RunCount")
     return field

@@ -16,7 +16,7 @@ from django_pgbus import log, signals
 
 def test_every_signal_has_a_line():
     announced = {value for value in vars(signals).values() if isinstance(value, Signal)}
-    assert announced == set(log.LINES)
+    assert announced == set(log.RECEIVERS)
 
 
 EVENT = UUID(int=7)
@@ -117,7 +117,9 @@ def test_no_field_tells_a_key_or_the_text_of_an_exception(caplog):
 
 def test_every_field_is_of_a_signal():
     named = Path(signals.__file__).read_text()
-    assert [name for name in (*log.FIELDS, *log.RENAMED) if not re.search(rf"Signal\(\)  #.*\b{name}\b", named)] == []
+    assert [
+        name for name in (*log.FIELDS, *log.FIELD_NAMES) if not re.search(rf"Signal\(\)  #.*\b{name}\b", named)
+    ] == []
 
 
 def test_one_line_within_another_keeps_its_own_fields(caplog):

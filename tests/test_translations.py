@@ -168,7 +168,7 @@ def test_django_finds_the_catalogs() -> None:
 def test_dates_are_as_short_as_the_language_allows(language: str, name: str) -> None:
     at = datetime(2026, 11, 30, 21, 21, 8)
     with translation.override(language):
-        assert formatting.moment(at) == f"{date_format(at, name)} 21:21:08".replace(
+        assert formatting.timestamp(at) == f"{date_format(at, name)} 21:21:08".replace(
             " ", "\u00a0", 2 if language == "en" else 0
         )
 

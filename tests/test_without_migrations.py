@@ -11,7 +11,7 @@ from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, deliver_published, published, run_enqueued, subscribed
 from tests.jobs import noop
 from tests.sessions import execute
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.streams.following import a_group, a_stream, empty_registries
 
 BEYOND_THE_MODELS = """
     SELECT relname || ' ' || ARRAY(SELECT unnest(reloptions) ORDER BY 1)::text
@@ -37,7 +37,7 @@ def test_jobs_batches_events_and_streams_work(settings):
     execute("SET LOCAL search_path = unmigrated")
     logs.forget()
     try:
-        with nothing_declared():
+        with empty_registries():
             for _ in range(2):  # The second run stands for --keepdb.
                 call_command("migrate", run_syncdb=True, verbosity=0)
             assert execute(BEYOND_THE_MODELS) == migrated

@@ -18,8 +18,8 @@ a log entry. To add an action:
 - On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`
   and `actions`, and add a `has_<name>_permission` method. To offer it in the combined list, also add its name to
   `ACTION_ORDER` and `ACTION_LABELS` in `jobs/all_jobs.py`.
-- On a key, subscription or consumer group: subclass `object_actions.KeyDecision` from `common/` (`locks/actions.py` has
-  examples). List an instance in the page's `key_decisions`, and link to it with `decide_url`.
+- On a key, subscription or consumer group: subclass `object_actions.ObjectAction` from `common/` (`locks/actions.py` has
+  examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 
 Declare the action's permission in `Meta.permissions` of the model that it acts on, and add a migration. Permissions for
 jobs are on `Message` and `DeadLetter` in `django_pgbus/queues/models.py`. Then name it, as "pgbus.<codename>", in the

@@ -17,7 +17,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import InvalidQueue
@@ -88,7 +88,7 @@ class QueueAdmin(PgbusAdmin):
         user: Any = request.user
         return self.has_view_permission(request) and user.has_perm(PAUSE_PERMISSION)
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Render the list of queues."""
         if not self.has_view_permission(request):
@@ -99,7 +99,7 @@ class QueueAdmin(PgbusAdmin):
             "title": _("Queues"),
             "rows": [self._row(request, queue, workers, may_pause=may_pause) for queue in queues],
             "may_pause": may_pause,
-            "most": formatting.number(stats.MOST_QUEUES) if len(queues) >= stats.MOST_QUEUES else "",
+            "most": formatting.number(stats.MAX_QUEUES) if len(queues) >= stats.MAX_QUEUES else "",
         }
         return self.page(request, "queues.html", {**context, **(extra_context or {})})
 
@@ -130,7 +130,7 @@ class QueueAdmin(PgbusAdmin):
     ) -> dict[str, Any]:
         serving = len(worker_stats.serving(queue.name, workers))
         return {
-            "name": formatting.showable(queue.name),
+            "name": formatting.printable(queue.name),
             **state_of(queue, serving),
             "cells": [
                 self._cell(request, queue.ready, Message, queue=queue.name, state="ready"),
@@ -155,7 +155,7 @@ class QueueAdmin(PgbusAdmin):
             raise PermissionDenied
         queue = next((queue for queue in stats.queues() if queue.name == name), None)
         if queue is None:
-            text = gettext("There is no queue %(queue)s.") % {"queue": formatting.showable(name)}
+            text = gettext("There is no queue %(queue)s.") % {"queue": formatting.printable(name)}
             self.message_user(request, text, messages.WARNING)
             return HttpResponseRedirect(self.url("changelist"))
         match request.method:
@@ -167,7 +167,7 @@ class QueueAdmin(PgbusAdmin):
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
     def _confirmation_page(self, request: HttpRequest, action: QueueAction, queue: QueueStats) -> HttpResponse:
-        name = {"queue": formatting.showable(queue.name)}
+        name = {"queue": formatting.printable(queue.name)}
         counts = gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
             "ready": formatting.count(queue.ready),
             "running": formatting.count(queue.running),
@@ -196,7 +196,7 @@ class QueueAdmin(PgbusAdmin):
         except InvalidQueue as error:  # An invalid name was inserted into the table manually.
             self.message_user(request, str(error), messages.ERROR)
             return
-        self.message_user(request, action.done % {"queue": formatting.showable(name)}, messages.SUCCESS)
+        self.message_user(request, action.done % {"queue": formatting.printable(name)}, messages.SUCCESS)
 
 
 def _to_segment(name: str) -> str:
@@ -219,7 +219,7 @@ def state_of(queue: QueueStats, serving: int) -> dict[str, Any]:
     """Return a queue's state label, its detail text, and the `kind` that selects the label's colour."""
     if queue.paused:
         by = queue.paused_by or gettext("an unknown user")
-        since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.moment(queue.paused_at)}
+        since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.timestamp(queue.paused_at)}
         return {"kind": "waiting", "state": gettext("paused"), "detail": since}
     if not serving and (queue.ready or queue.running or queue.delayed):
         return {

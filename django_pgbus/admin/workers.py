@@ -11,12 +11,12 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
-WORDS: Final[dict[Health, tuple[str, Text, Text]]] = {
+HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
     Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and claiming no new ones")),
     Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
@@ -33,7 +33,7 @@ class WorkerAdmin(PgbusAdmin):
         view = self.admin_site.admin_view(self.changelist_view)
         return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Render the list of workers."""
         if not self.has_view_permission(request):
@@ -42,31 +42,31 @@ class WorkerAdmin(PgbusAdmin):
         context = {
             "title": _("Workers"),
             "rows": [_row(worker, elsewhere=any(one.takes_jobs for one in workers)) for worker in workers],
-            "most": formatting.number(stats.MOST_WORKERS) if len(workers) >= stats.MOST_WORKERS else "",
+            "most": formatting.number(stats.MAX_WORKERS) if len(workers) >= stats.MAX_WORKERS else "",
         }
         return self.page(request, "workers.html", {**context, **(extra_context or {})})
 
 
 def _row(worker: WorkerStats, *, elsewhere: bool) -> dict[str, Any]:
     """Return the template row for a worker. `elsewhere` is true if another worker is running."""
-    kind, state, detail = WORDS[worker.health]
+    kind, state, detail = HEALTH_LABELS[worker.health]
     if worker.health is Health.SILENT and not elsewhere:
         detail = NO_OTHER_WORKER_DETAIL
     return {
-        "name": formatting.showable(worker.name),
+        "name": formatting.printable(worker.name),
         "process": gettext("process %(pid)s on %(host)s")
-        % {"pid": worker.pid, "host": formatting.showable(worker.host)},
+        % {"pid": worker.pid, "host": formatting.printable(worker.host)},
         "kind": kind,
         "state": state,
-        "detail": detail % {"time": formatting.moment(worker.beat_at)} if worker.health is Health.SILENT else detail,
+        "detail": detail % {"time": formatting.timestamp(worker.beat_at)} if worker.health is Health.SILENT else detail,
         "dispatcher": worker.dispatcher,
-        "queues": formatting.showable(worker.queues),
-        "streams": formatting.showable(worker.streams) if worker.streams else "",
+        "queues": formatting.printable(worker.queues),
+        "streams": formatting.printable(worker.streams) if worker.streams else "",
         "running": formatting.number(worker.running),
         "capacity": formatting.number(worker.capacity),
         "superseded": formatting.number(worker.superseded) if worker.superseded else "",
         "many_superseded": worker.superseded,
         "beat": gettext("%(age)s ago") % {"age": formatting.age(worker.silent_for)},
-        "started": formatting.moment(worker.started_at),
+        "started": formatting.timestamp(worker.started_at),
         "version": worker.version,
     }

@@ -12,10 +12,10 @@ from django_pgbus.batches import sql
 
 # Once a batch has this many rows in `pgbus_batch_counts`, they are merged into its `pgbus_batches` row. That is cheaper
 # than summing them again each time one of its jobs ends.
-MANY_ROWS: Final = 100
+FOLD_THRESHOLD_ROWS: Final = 100
 # The maximum number of `pgbus_batch_counts` rows that one statement merges into a batch's own row.
 MAX_FOLD_ROWS: Final = 10_000
-NONE: Final[Mapping[int, int]] = {}
+NO_COUNTS: Final[Mapping[int, int]] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +69,9 @@ def _members(batches: Iterable[int | None]) -> Counter[int]:
 
 
 def _count(
-    added: Mapping[int, int] = NONE, succeeded: Mapping[int, int] = NONE, failed: Mapping[int, int] = NONE
+    added: Mapping[int, int] = NO_COUNTS,
+    succeeded: Mapping[int, int] = NO_COUNTS,
+    failed: Mapping[int, int] = NO_COUNTS,
 ) -> set[int]:
     batches = {*added, *succeeded, *failed}
     if ordered := sorted(batches):
@@ -82,9 +84,9 @@ def _count(
     return batches
 
 
-def standing(ids: Iterable[int]) -> list[BatchTotals]:
+def totals(ids: Iterable[int]) -> list[BatchTotals]:
     """Return the total, succeeded and failed job counts of these batches, read from one snapshot and without locking."""
-    return [BatchTotals(**row._asdict()) for row in sql.STANDING.rows(ids=sorted(ids))]
+    return [BatchTotals(**row._asdict()) for row in sql.MEMBER_TOTALS.rows(ids=sorted(ids))]
 
 
 def fold(id: int) -> BatchTotals:
@@ -116,6 +118,6 @@ def unfinished(after: int, limit: int) -> list[int]:
     return [id for (id,) in sql.UNFINISHED.tuples(after=after, limit=limit)]
 
 
-def deserted(ids: Sequence[int]) -> dict[int, int]:
+def missing_members(ids: Sequence[int]) -> dict[int, int]:
     """Return {batch id: number of missing jobs} for the given batches whose unfinished jobs have all been deleted."""
-    return dict(sql.DESERTED.tuples(ids=sorted(ids))) if ids else {}
+    return dict(sql.FIND_MISSING_MEMBERS.tuples(ids=sorted(ids))) if ids else {}

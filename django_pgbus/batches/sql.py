@@ -18,7 +18,7 @@ OPEN = Statement(
 
 # Share-lock a batch until the caller's transaction ends, so that it cannot finish while the caller adds jobs to it. Returns
 # no row if the batch is already finished.
-OPEN_AGAIN = Statement(
+REOPEN = Statement(
     sql="""
     SELECT batch.id
     FROM pgbus_batches AS batch
@@ -67,7 +67,7 @@ DELETE_PLACEHOLDER = Statement(
 
 # Read the current job counts of batches: the totals in each batch's row plus its rows in `pgbus_batch_counts`. The
 # statement uses a single snapshot, so it sees all or none of the counts that another transaction wrote.
-STANDING = Statement(
+MEMBER_TOTALS = Statement(
     sql="""
     SELECT batch.id,
            batch.total + counted.added AS total,
@@ -173,7 +173,7 @@ UNFINISHED = Statement(
 # Find batches whose counts show unfinished jobs although none of their jobs exists, which means that the jobs were deleted
 # manually. The statement uses a single snapshot, so a job that is just ending is either still in its table or already
 # counted as ended. BETWEEN forces one index lookup per batch. With `=`, the planner might scan a whole table.
-DESERTED = Statement(
+FIND_MISSING_MEMBERS = Statement(
     sql="""
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled AS missing
     FROM pgbus_batches AS batch

@@ -1,7 +1,7 @@
 """
 Read-only statistics about batches, for the admin, the metrics and the MCP tools.
 
-Counting stops at `LIMIT` jobs per batch and table, and the returned `Count` shows whether there are more. Each function
+Counting stops at `MAX_COUNT` jobs per batch and table, and the returned `Count` shows whether there are more. Each function
 runs a fixed number of queries, regardless of the amount of data.
 """
 
@@ -14,12 +14,12 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.batches import stats_sql
-from django_pgbus.queues.stats import LIMIT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 
 # The maximum number of `pgbus_batch_counts` rows read per batch. There are usually far fewer, because workers merge them
 # into the batch's own row once there are 100.
-COUNTS: Final = 1_000
-MOST_MEMBERS: Final = 50
+MAX_COUNT_ROWS: Final = 1_000
+MAX_MEMBERS: Final = 50
 MAX_BATCHES: Final = 50
 
 
@@ -108,12 +108,12 @@ class Unfinished:
 
 def unfinished() -> Unfinished:
     """Return the number of unfinished batches and the age of the oldest one."""
-    row = stats_sql.UNFINISHED.row(limit=LIMIT)
+    row = stats_sql.UNFINISHED.row(limit=MAX_COUNT)
     return Unfinished(number=_count(row.number), oldest=row.oldest)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Opened:
+class BatchSummary:
     """A summary of one batch. `description` is truncated to 1,000 characters."""
 
     id: int
@@ -123,42 +123,42 @@ class Opened:
     finished_at: datetime | None
 
 
-def newest(before: int = 2**63 - 1, most: int = MAX_BATCHES) -> list[Opened]:
+def newest(before: int = 2**63 - 1, most: int = MAX_BATCHES) -> list[BatchSummary]:
     """Return the newest batches whose id is less than `before`."""
-    return [Opened(**row._asdict()) for row in stats_sql.NEWEST.rows(before=before, most=most)]
+    return [BatchSummary(**row._asdict()) for row in stats_sql.NEWEST.rows(before=before, most=most)]
 
 
-def standing(ids: Iterable[int]) -> dict[int, BatchStats]:
+def progress_by_id(ids: Iterable[int]) -> dict[int, BatchStats]:
     """Return the progress of these batches by batch id, read from one snapshot."""
-    return {row.id: _batch_stats(row) for row in stats_sql.STANDING.rows(ids=sorted(ids), each=COUNTS)}
+    return {row.id: _batch_stats(row) for row in stats_sql.PROGRESS.rows(ids=sorted(ids), each=MAX_COUNT_ROWS)}
 
 
-def places(id: int) -> Places:
+def member_counts(id: int) -> Places:
     """Return the number of a batch's jobs in each state."""
-    row = stats_sql.PLACES.row(id=id, limit=LIMIT)
+    row = stats_sql.MEMBER_COUNTS.row(id=id, limit=MAX_COUNT)
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
-    more = row.in_line > LIMIT
+    more = row.in_line > MAX_COUNT
     return Places(
-        ready=Count(min(row.ready, LIMIT), more),
-        running=Count(min(row.running, LIMIT), more),
+        ready=Count(min(row.ready, MAX_COUNT), more),
+        running=Count(min(row.running, MAX_COUNT), more),
         delayed=_count(row.delayed),
         parked=_count(row.parked),
         dead=_count(row.dead),
     )
 
 
-def outstanding(id: int, most: int = MOST_MEMBERS) -> list[Member]:
+def outstanding(id: int, most: int = MAX_MEMBERS) -> list[Member]:
     """Return up to `most` unfinished jobs of a batch, ordered by id."""
     return [Member(**row._asdict()) for row in stats_sql.OUTSTANDING.rows(id=id, most=most)]
 
 
-def dead(id: int, most: int = MOST_MEMBERS) -> list[DeadMember]:
+def dead(id: int, most: int = MAX_MEMBERS) -> list[DeadMember]:
     """Return up to `most` jobs of a batch that are dead letters, ordered by id."""
     return [DeadMember(**row._asdict()) for row in stats_sql.DEAD.rows(id=id, most=most)]
 
 
 def _batch_stats(row: Any) -> BatchStats:
-    more = row.rows > COUNTS
+    more = row.rows > MAX_COUNT_ROWS
     return BatchStats(
         id=row.id,
         total=Count(row.total, more),
@@ -168,5 +168,5 @@ def _batch_stats(row: Any) -> BatchStats:
 
 
 def _count(number: int) -> Count:
-    """Turn a row count that stopped at `LIMIT` + 1 into a `Count` that shows whether there are more rows."""
-    return Count(min(number, LIMIT), number > LIMIT)
+    """Turn a row count that stopped at `MAX_COUNT` + 1 into a `Count` that shows whether there are more rows."""
+    return Count(min(number, MAX_COUNT), number > MAX_COUNT)

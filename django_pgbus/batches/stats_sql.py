@@ -12,7 +12,7 @@ from django_pgbus.postgres import Statement
 # Read the job counts of batches, summing a limited number of `pgbus_batch_counts` rows per batch. The limit is needed
 # because enqueuing a million jobs one by one creates a million such rows until a worker merges them. If the limit is
 # reached, the results are lower bounds.
-STANDING = Statement(
+PROGRESS = Statement(
     sql="""
     SELECT batch.id,
            batch.total + counted.added AS total,
@@ -40,7 +40,7 @@ STANDING = Statement(
 
 # Count a batch's jobs in each state, up to a limit. The statement uses a single snapshot, so no job is counted twice. The
 # oldest jobs are read first, so the running ones are usually counted even if the limit is reached.
-PLACES = Statement(
+MEMBER_COUNTS = Statement(
     sql="""
     SELECT line.number - line.running AS ready,
            line.running,

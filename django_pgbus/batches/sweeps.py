@@ -7,7 +7,7 @@ from typing import Final
 from django_pgbus.batches import sql
 from django_pgbus.conf import get_settings
 
-BATCH: Final = 1000
+MAX_ROWS: Final = 1000
 
 
 def purge_batches() -> int:
@@ -16,7 +16,7 @@ def purge_batches() -> int:
 
     Locks: batches (SKIP LOCKED).
     """
-    return sql.PURGE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=BATCH)
+    return sql.PURGE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
 
 
 def purge_counts() -> int:
@@ -25,4 +25,4 @@ def purge_counts() -> int:
 
     Locks: batch_counts (SKIP LOCKED).
     """
-    return sql.PURGE_COUNTS.count(limit=BATCH)
+    return sql.PURGE_COUNTS.count(limit=MAX_ROWS)

@@ -16,7 +16,7 @@ MAX_ROWS: Final = 1000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Park:
+class ParkRequest:
     """
     A request to take a claimed job out of its queue ("park" it) until a concurrency slot or a uniqueness key is free.
 
@@ -43,7 +43,7 @@ class ParkResult(NamedTuple):
     batch: int | None
 
 
-def park(parks: Iterable[Park]) -> dict[int, ParkResult]:
+def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
     """
     Take claimed jobs out of their queue to wait for a slot or a uniqueness key, and return the results by job id.
 
@@ -122,7 +122,7 @@ def promote_for_keys(keys: Sequence[str]) -> tuple[list[Any], dict[str, tuple[in
     return moved, limited, promoted
 
 
-def waited_for_among(keys: Iterable[str]) -> list[str]:
+def awaited_keys_among(keys: Iterable[str]) -> list[str]:
     """Return the given uniqueness keys that at least one due job is waiting for."""
     wanted = sorted(keys)
     return [key for (key,) in sql.HAS_WAITERS.tuples(keys=wanted)] if wanted else []
@@ -149,6 +149,6 @@ def discard(ids: Sequence[int]) -> dict[int, int | None]:
     return dict(sql.DISCARD.tuples(ids=list(ids))) if ids else {}
 
 
-def waited_for(waits_for: str, after: str, limit: int) -> list[str]:
+def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:
     """Return up to `limit` concurrency or uniqueness keys that jobs are waiting for, sorted, starting after `after`."""
-    return [key for (key,) in sql.WAITED_FOR.tuples(waits_for=waits_for, after=after, limit=limit)]
+    return [key for (key,) in sql.AWAITED_KEYS.tuples(waits_for=waits_for, after=after, limit=limit)]

@@ -11,7 +11,7 @@ Key = Callable[..., str]
 OnConflict = Literal["block", "discard", "raise"]
 
 ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
-DURATION: Final = timedelta(minutes=15)
+DEFAULT_DURATION: Final = timedelta(minutes=15)
 MAX_LIMIT: Final = 10_000  # largest allowed `to`; a higher limit would behave like no limit
 
 
@@ -30,7 +30,7 @@ class Limit:
 
     to: int
     key: Key | None = None
-    duration: float | timedelta = DURATION
+    duration: float | timedelta = DEFAULT_DURATION
     on_conflict: OnConflict = "block"
 
     @property
@@ -39,7 +39,7 @@ class Limit:
         return self.duration.total_seconds() if isinstance(self.duration, timedelta) else float(self.duration)
 
 
-def problem_of(limit: Limit) -> str | None:
+def validation_error(limit: Limit) -> str | None:
     """Return an error message if the limit is invalid, or None if it is valid."""
     to: Any = limit.to
     key: Any = limit.key

@@ -24,25 +24,25 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 
 # The most concurrency keys whose free slots are assigned in one transaction.
-BATCH: Final = 500
+MAX_KEYS_PER_PROMOTION: Final = 500
 # The most waiting jobs that one transaction moves to their queues for each concurrency key.
-AT_ONCE: Final = 100
+MAX_JOBS_PER_KEY: Final = 100
 # The most jobs that one sql.PROMOTE statement moves. It is small because the statement searches its arrays for every job.
-ROWS: Final = 500
+MAX_ROWS_PER_STATEMENT: Final = 500
 # The most advisory locks that one transaction takes to show others which semaphore rows it is inserting. PostgreSQL's
 # lock table is small, and all sessions share it.
-ANNOUNCED: Final = 100
+MAX_ADVISORY_LOCKS: Final = 100
 # The limit passed to SQL for a task that no longer declares one: PostgreSQL's largest integer.
 UNLIMITED: Final = 2**31 - 1
 # Slots are assigned in rounds of one transaction each. Stop after this many consecutive rounds that saw a free slot but
 # moved no job. Another transaction then has the keys locked, and it assigns their free slots after its commit.
 MAX_EMPTY_ROUNDS: Final = 3
 # The most rounds of slot assignment for one group of keys. A periodic sweep handles any jobs that still wait.
-ROUNDS: Final = 20
+MAX_ROUNDS: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Terms:
+class DeclaredLimit:
     """
     The concurrency limit to apply to a job. For a job that waits for a slot, it is the limit in the running code.
 
@@ -70,10 +70,10 @@ class Terms:
 
 
 # A function that returns a waiting job's current limit, given its task's path and its stored constraints (JSON).
-LimitLookup = Callable[[str, str], Terms]
+LimitLookup = Callable[[str, str], DeclaredLimit]
 
 
-class Seen(NamedTuple):
+class SlotSnapshot(NamedTuple):
     """A slot at the time it was read: the id of its job, and the end of its lease as a PostgreSQL timestamp string."""
 
     message: int
@@ -86,14 +86,14 @@ class Seen(NamedTuple):
 class PromotableKey(NamedTuple):
     """A concurrency key with a free slot and a job waiting for it. `created` is True if its semaphore row exists."""
 
-    terms: Terms
+    terms: DeclaredLimit
     created: bool
 
 
-def look(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey]:
+def find_promotable(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey]:
     """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
     found: dict[str, PromotableKey] = {}
-    for key, task, constraints, held, created in sql.LOOK.tuples(keys=sorted(keys)):
+    for key, task, constraints, held, created in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
         terms = get_limit(task, constraints)
         if terms.to is None or held < terms.to:
             found[key] = PromotableKey(terms, created)
@@ -115,12 +115,12 @@ def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> 
         if missing := _missing([key for key in keys if not promotable[key].created]):
             _create({key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, patience=wait)})
         locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
-        return _let_in(locked, promotable, get_limit) if locked else []
+        return _promote_locked(locked, promotable, get_limit) if locked else []
 
     return [row for _, rows in all_or_each(sorted(promotable), transition) for row in rows or ()]
 
 
-def promote_while_there_is_room(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]:
+def promote_until_full(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]:
     """
     Move the jobs waiting for these concurrency keys to their queues while slots are free, and return the new rows.
 
@@ -128,8 +128,8 @@ def promote_while_there_is_room(keys: Iterable[str], get_limit: LimitLookup) -> 
     """
     wanted = sorted(set(keys))
     rows: list[Any] = []
-    for start in range(0, len(wanted), BATCH):
-        rows += _promote_all(wanted[start : start + BATCH], get_limit)
+    for start in range(0, len(wanted), MAX_KEYS_PER_PROMOTION):
+        rows += _promote_all(wanted[start : start + MAX_KEYS_PER_PROMOTION], get_limit)
     return rows
 
 
@@ -137,8 +137,8 @@ def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
     """Assign the free slots of these keys in rounds of one transaction each, and return the rows of the queued jobs."""
     rows: list[Any] = []
     empty_rounds = 0
-    for _ in range(ROUNDS):
-        promotable = look(keys, get_limit)
+    for _ in range(MAX_ROUNDS):
+        promotable = find_promotable(keys, get_limit)
         if not promotable or empty_rounds == MAX_EMPTY_ROUNDS:
             break
         try:
@@ -176,7 +176,9 @@ class _Assignment(NamedTuple):
     constraints: str | None = None  # JSON that replaces the job's stored constraints if its limit was removed
 
 
-def _let_in(locked: dict[str, int], promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+def _promote_locked(
+    locked: dict[str, int], promotable: Mapping[str, PromotableKey], get_limit: LimitLookup
+) -> list[Any]:
     """
     Give the free slots of these keys to waiting jobs, move those jobs to their queues, and return their new rows.
 
@@ -185,7 +187,7 @@ def _let_in(locked: dict[str, int], promotable: Mapping[str, PromotableKey], get
     the stored capacity is updated if it differs.
     """
     limits = [promotable[key].terms.to or UNLIMITED for key in locked]
-    candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=AT_ONCE)
+    candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=MAX_JOBS_PER_KEY)
     candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
     chosen: list[_Assignment] = []
     declared: dict[str, int] = {}  # each key's limit in the running code
@@ -207,8 +209,10 @@ def _let_in(locked: dict[str, int], promotable: Mapping[str, PromotableKey], get
     if changed := {key: to for key, to in declared.items() if locked[key] != to}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
     rows: list[Any] = []
-    for start in range(0, len(chosen), ROWS):
-        ids, ordinals, durations, constraints = map(list, zip(*chosen[start : start + ROWS], strict=True))
+    for start in range(0, len(chosen), MAX_ROWS_PER_STATEMENT):
+        ids, ordinals, durations, constraints = map(
+            list, zip(*chosen[start : start + MAX_ROWS_PER_STATEMENT], strict=True)
+        )
         rows += sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
     return rows
 
@@ -235,7 +239,7 @@ def _missing(keys: Sequence[str]) -> list[str]:
     return [key for (key,) in sql.MISSING.tuples(keys=sorted(keys))] if keys else []
 
 
-def _create(missing: Mapping[str, Terms]) -> None:
+def _create(missing: Mapping[str, DeclaredLimit]) -> None:
     if missing:
         sql.CREATE.count(
             keys=list(missing),
@@ -244,7 +248,7 @@ def _create(missing: Mapping[str, Terms]) -> None:
         )
 
 
-def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, deque[int]]:
+def reserve(wanted: Sequence[str], terms: Mapping[str, DeclaredLimit]) -> dict[str, deque[int]]:
     """
     Return free slot numbers for each key: one per occurrence in `wanted`, as far as the key's limit allows.
 
@@ -259,7 +263,7 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, Terms]) -> dict[str, dequ
     keys = sorted(set(wanted))
     while True:
         if missing := _missing(keys):
-            sql.WAIT_TO_CREATE.tuples(keys=missing, most=ANNOUNCED)
+            sql.WAIT_TO_CREATE.tuples(keys=missing, most=MAX_ADVISORY_LOCKS)
             _create({key: terms[key] for key in missing})
         locked = dict(sql.LOCK.tuples(keys=keys))
         if len(locked) == len(keys):
@@ -330,7 +334,7 @@ def free(ids: Sequence[int]) -> list[str]:
     return [key for (key,) in sql.FREE.tuples(ids=list(ids))] if ids else []
 
 
-def free_seen(seen: Sequence[Seen]) -> list[tuple[int, str]]:
+def free_if_unchanged(seen: Sequence[SlotSnapshot]) -> list[tuple[int, str]]:
     """
     Free the slots whose lease has not changed since they were read, and return (job id, key) pairs.
 
@@ -338,18 +342,18 @@ def free_seen(seen: Sequence[Seen]) -> list[tuple[int, str]]:
     """
     if not seen:
         return []
-    rows: list[Any] = sql.FREE_SEEN.tuples(
+    rows: list[Any] = sql.FREE_IF_UNCHANGED.tuples(
         ids=[slot.message for slot in seen], leases=[slot.leased_until for slot in seen]
     )
     return rows
 
 
-def silent(limit: int) -> list[Seen]:
+def expired(limit: int) -> list[SlotSnapshot]:
     """Return the slots whose lease has expired because their running job has missed its heartbeats."""
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
-    return [Seen(*row) for row in sql.SILENT.tuples(lease=lease, limit=limit)]
+    return [SlotSnapshot(*row) for row in sql.FIND_EXPIRED.tuples(lease=lease, limit=limit)]
 
 
-def of_key(key: str, limit: int) -> list[Seen]:
+def of_key(key: str, limit: int) -> list[SlotSnapshot]:
     """Return up to `limit` held slots of a key."""
-    return [Seen(*row) for row in sql.OF_KEY.tuples(key=key, limit=limit)]
+    return [SlotSnapshot(*row) for row in sql.OF_KEY.tuples(key=key, limit=limit)]

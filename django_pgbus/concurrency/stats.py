@@ -21,15 +21,15 @@ from django_pgbus.concurrency.policy import MAX_LIMIT
 from django_pgbus.conf import get_settings
 from django_pgbus.queues.stats import Count
 
-LIMIT: Final = 1_000_000
+MAX_COUNT: Final = 1_000_000
 # The most waiting jobs that are read to find the longest wait. It is also where `parked()` stops counting by default.
 MAX_SCAN_ROWS: Final = 100_000
-MOST_KEYS: Final = 100
+MAX_KEYS: Final = 100
 # The most slots, and the most waiting jobs, that are read in detail for each concurrency key in a list of keys.
 MAX_INSPECTED_PER_KEY: Final = 1_000
 MAX_HOLDERS: Final = 20  # the most slot-holding jobs that are listed for one concurrency key
 # Where counting stops for the jobs that wait for one uniqueness key, and for the jobs that wait ahead of a given job.
-WAITERS: Final = 10_000
+MAX_WAITERS: Final = 10_000
 
 
 class Lease(StrEnum):
@@ -49,7 +49,7 @@ class Parked:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Totals:
+class ConcurrencyTotals:
     """Totals over all keys. `parked` counts jobs waiting for a slot, `parked_for_keys` jobs waiting for a uniqueness key."""
 
     parked: Parked
@@ -59,7 +59,7 @@ class Totals:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Holder:
+class SlotHolder:
     """A job that holds a slot. `in_line` is True if the job is ready or running, and False if it is delayed."""
 
     message: int
@@ -109,7 +109,7 @@ class KeyStats:
     highest: int | None
     oldest: float | None
     seen_at: str
-    holders: Sequence[Holder]
+    holders: Sequence[SlotHolder]
     backend: Backend | None
 
     @property
@@ -135,25 +135,25 @@ def parked(limit: int = MAX_SCAN_ROWS) -> tuple[Parked, Parked]:
     return found["semaphore"], found["key"]
 
 
-def totals() -> Totals:
+def totals() -> ConcurrencyTotals:
     """Return the totals over all concurrency keys."""
-    for_slots, for_keys = parked(LIMIT)
-    row = stats_sql.SLOTS.row(limit=LIMIT)
-    return Totals(
+    for_slots, for_keys = parked(MAX_COUNT)
+    row = stats_sql.SLOTS.row(limit=MAX_COUNT)
+    return ConcurrencyTotals(
         parked=for_slots,
         parked_for_keys=for_keys,
-        slots=_count(row.held, LIMIT),
-        at_limit=Count(row.at_limit, row.held > LIMIT),
+        slots=_count(row.held, MAX_COUNT),
+        at_limit=Count(row.at_limit, row.held > MAX_COUNT),
     )
 
 
-def busiest(most: int = MOST_KEYS) -> list[KeyStats]:
+def busiest(most: int = MAX_KEYS) -> list[KeyStats]:
     """
     Return the concurrency keys with the most jobs waiting for a slot. Ties go to the key with more held slots.
 
     If more than one million jobs are waiting, only the first million in key order are considered.
     """
-    return described([row.key for row in stats_sql.BUSIEST.rows(limit=LIMIT, most=most)])
+    return describe_keys([row.key for row in stats_sql.BUSIEST.rows(limit=MAX_COUNT, most=most)])
 
 
 def key(stored: str) -> KeyStats | None:
@@ -162,28 +162,28 @@ def key(stored: str) -> KeyStats | None:
 
     `stored` is the key as the database holds it, which may be a hash of the original key.
     """
-    (found,) = described([stored], MAX_LIMIT)
+    (found,) = describe_keys([stored], MAX_LIMIT)
     return found if found.slots or found.parked else None
 
 
-def described(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_KEY) -> list[KeyStats]:
+def describe_keys(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_KEY) -> list[KeyStats]:
     """
     Return the statistics of these keys in the given order, including unused keys.
 
     At most `max_inspected` slots and waiting jobs are inspected in detail for each key.
     """
     lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
-    holders: dict[str, list[Holder]] = defaultdict(list)
+    holders: dict[str, list[SlotHolder]] = defaultdict(list)
     for row in stats_sql.HOLDERS.rows(keys=list(stored), each=MAX_HOLDERS, lease=lease):
-        holders[row.key].append(Holder(message=row.message_id, lease=Lease(row.lease), in_line=row.in_line))
-    rows = stats_sql.KEYS.rows(keys=list(stored), limit=LIMIT, looked_at=max_inspected, lease=lease)
+        holders[row.key].append(SlotHolder(message=row.message_id, lease=Lease(row.lease), in_line=row.in_line))
+    rows = stats_sql.KEYS.rows(keys=list(stored), limit=MAX_COUNT, looked_at=max_inspected, lease=lease)
     return [_key(row, holders[row.key]) for row in rows]
 
 
 def waiting_for(unique_keys: Sequence[str]) -> dict[str, Count]:
     """Return the number of jobs waiting for each of these uniqueness keys. Keys that no job waits for are omitted."""
-    rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=WAITERS)
-    return {row.key: _count(row.number, WAITERS) for row in rows}
+    rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=MAX_WAITERS)
+    return {row.key: _count(row.number, MAX_WAITERS) for row in rows}
 
 
 def slot_of(message: int) -> SlotStats | None:
@@ -194,11 +194,11 @@ def slot_of(message: int) -> SlotStats | None:
 
 def ahead(waits_for: str, key: str, priority: int, id: int) -> Count:
     """Return how many due jobs wait for the same concurrency or uniqueness key and will get it before this job."""
-    row = stats_sql.AHEAD.row(waits_for=waits_for, key=key, priority=priority, id=id, limit=WAITERS)
-    return _count(row.number, WAITERS)
+    row = stats_sql.AHEAD.row(waits_for=waits_for, key=key, priority=priority, id=id, limit=MAX_WAITERS)
+    return _count(row.number, MAX_WAITERS)
 
 
-def _key(row: Any, holders: Sequence[Holder]) -> KeyStats:
+def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
     locked = None
     if row.pid is not None:
         locked = Backend(pid=row.pid, application=row.application_name or "", since=row.xact_start)
@@ -206,14 +206,14 @@ def _key(row: Any, holders: Sequence[Holder]) -> KeyStats:
         key=row.key,
         name=row.name,
         capacity=row.capacity,
-        slots=_count(row.slots, LIMIT),
+        slots=_count(row.slots, MAX_COUNT),
         beating=row.beating,
         waiting=row.waiting,
         silent=row.silent,
         beating_until=row.beating_until,
         silent_since=row.silent_since,
         leased=frozenset(row.leased or ()),
-        parked=_count(row.parked, LIMIT),
+        parked=_count(row.parked, MAX_COUNT),
         not_due=row.not_due,
         highest=row.highest,
         oldest=row.oldest,

@@ -9,10 +9,10 @@ from django.db import transaction
 from django_pgbus.concurrency import sql
 from django_pgbus.conf import database
 
-BATCH: Final = 1000
+MAX_ROWS: Final = 1000
 
 
-def forget_semaphores(after: str) -> tuple[str, int, list[str]]:
+def delete_unused_semaphores(after: str) -> tuple[str, int, list[str]]:
     """
     Delete the rows of unused concurrency keys (semaphores) whose key sorts after `after`.
 
@@ -22,13 +22,13 @@ def forget_semaphores(after: str) -> tuple[str, int, list[str]]:
 
     Locks: semaphores (SKIP LOCKED).
     """
-    keys = [key for (key,) in sql.UNUSED.tuples(after=after, limit=BATCH)]
+    keys = [key for (key,) in sql.UNUSED.tuples(after=after, limit=MAX_ROWS)]
     count, locked = 0, []
     if keys:
         with transaction.atomic(using=database()):
             locked = [key for key, _ in sql.LOCK_FREE.tuples(keys=keys)]
-            count = sql.FORGET.count(keys=locked) if locked else 0
-    return keys[-1] if len(keys) == BATCH else "", count, locked
+            count = sql.DELETE_UNUSED.count(keys=locked) if locked else 0
+    return keys[-1] if len(keys) == MAX_ROWS else "", count, locked
 
 
 def reap_slots(after: int) -> tuple[int, set[str]]:
@@ -40,11 +40,11 @@ def reap_slots(after: int) -> tuple[int, set[str]]:
 
     Locks: semaphore_slots (SKIP LOCKED).
     """
-    scanned = sql.UNOWNED.rows(after=after, limit=BATCH)
+    scanned = sql.UNOWNED.rows(after=after, limit=MAX_ROWS)
     unowned = [row.message_id for row in scanned if row.unowned]
     freed: set[str] = set()
     if unowned:
         with transaction.atomic(using=database()):
             locked = [id for (id,) in sql.LOCK_UNOWNED.tuples(ids=unowned)]
             freed = {key for (key,) in sql.REAP.tuples(ids=locked)} if locked else set()
-    return scanned[-1].message_id if len(scanned) == BATCH else 0, freed
+    return scanned[-1].message_id if len(scanned) == MAX_ROWS else 0, freed

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from django_pgbus.diagnostics.job_status import Situation
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, StreamState
+from django_pgbus.diagnostics.job_status import SystemSnapshot
+from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState
 
 
 class GroupStatus(Enum):
@@ -44,7 +44,7 @@ class Blocker(Enum):
     PREPARED_TRANSACTION = auto()
 
 
-def is_followed(stream: StreamState, group: GroupState, situation: Situation) -> bool:
+def is_followed(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> bool:
     """Return True if a running worker is configured to consume the group."""
     name = f", {stream.name}/{group.name}, "
     return any(worker.takes_jobs and name in f", {worker.streams}, " for worker in situation.workers)
@@ -68,7 +68,7 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
             return GroupStatus.WORKING
         case (HeldByEntry(), *_rest):
             return GroupStatus.BLOCKED_BY_ENTRY
-        case (HeldByHole(proven=False), *_rest):
+        case (HeldByGap(proven=False), *_rest):
             return GroupStatus.WAITING_FOR_TRANSACTION
     return GroupStatus.BEHIND if group.lag else GroupStatus.CAUGHT_UP
 
@@ -90,7 +90,7 @@ def _blocker(hold: Hold) -> Blocker:
             if not hold.attempts:
                 return Blocker.ENTRY_WAITING
             return Blocker.RETRY_DUE if hold.due else Blocker.RETRY_SCHEDULED
-        case HeldByHole():
+        case HeldByGap():
             if hold.proven or hold.writer is None:
                 return Blocker.ROLLED_BACK
             return Blocker.PREPARED_TRANSACTION if hold.writer.gid else Blocker.OPEN_TRANSACTION

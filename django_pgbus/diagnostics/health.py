@@ -24,7 +24,7 @@ from django_pgbus.events import stats as event_stats
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.stats import Count, QueueStats, Totals
+from django_pgbus.queues.stats import Count, QueueStats, QueueTotals
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import WorkerStats
@@ -57,7 +57,7 @@ class Reason:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Verdict:
+class HealthReport:
     """
     The overall status, its reasons (worst first) and the statistics behind it.
 
@@ -72,7 +72,7 @@ class Verdict:
     oldest_transaction: float | None
 
     @property
-    def totals(self) -> Totals | None:
+    def totals(self) -> QueueTotals | None:
         """Return the job counts summed over all queues."""
         return None if self.queues is None else queue_stats.totals(self.queues)
 
@@ -80,7 +80,7 @@ class Verdict:
 Reasons = Iterator[Reason]
 
 
-def verdict() -> Verdict:
+def health_report() -> HealthReport:
     """Return the health report. The number of queries is fixed, and a failed query does not prevent the others."""
     found: list[Reason] = []
     workers = _try_query(found, "The workers", worker_stats.workers)
@@ -103,7 +103,7 @@ def verdict() -> Verdict:
         )
     worst = [reason.text for reason in found if reason.status is Status.STALLED]
     others = [reason.text for reason in found if reason.status is Status.DEGRADED]
-    return Verdict(
+    return HealthReport(
         status=Status.STALLED if worst else Status.DEGRADED if others else Status.OK,
         reasons=_truncated(worst + others),
         queues=queues,
@@ -130,7 +130,7 @@ def age(seconds: float) -> str:
     return f"{whole // DAY} d {whole % DAY // HOUR} h"
 
 
-def many(count: Count | int, one: str, more: str = "") -> str:
+def count_with_noun(count: Count | int, one: str, more: str = "") -> str:
     """Format a count with its English noun: `one` is the singular, and `more` the plural if adding "s" is wrong."""
     count = count if isinstance(count, Count) else Count(count)
     return f"{count} {one if count == Count(1) else more or one + 's'}"
@@ -152,10 +152,10 @@ def _try_query(found: list[Reason], subject: str, query: Callable[[], T]) -> T |
 def _worker_reasons(workers: Sequence[WorkerStats]) -> Reasons:
     if silent := problems.unresponsive_workers(workers):
         since = age(min(worker.silent_for for worker in silent))
-        count = many(len(silent), "worker is", "workers are")
+        count = count_with_noun(len(silent), "worker is", "workers are")
         yield _degraded(f"{count} unresponsive (last heartbeat {since} ago): {_names(silent)}.")
     if deaf := problems.polling_only_workers(workers):
-        count = many(len(deaf), "worker is", "workers are")
+        count = count_with_noun(len(deaf), "worker is", "workers are")
         yield _degraded(f"{count} not receiving notifications (polling only): {_names(deaf)}.")
     taking = [worker for worker in workers if worker.takes_jobs]
     if taking and not any(worker.dispatcher for worker in workers):
@@ -166,7 +166,7 @@ def _backlog_reasons(queues: Sequence[QueueStats], workers: Sequence[WorkerStats
     """Yield the problems of the queues: dead letters, and jobs that wait in a paused, slow or workerless queue."""
     totals = queue_stats.totals(queues)
     if dead := totals.dead:
-        yield _degraded(f"{many(dead, 'dead letter')} {'needs' if dead == Count(1) else 'need'} attention.")
+        yield _degraded(f"{count_with_noun(dead, 'dead letter')} {'needs' if dead == Count(1) else 'need'} attention.")
     for queue in problems.paused_queues_with_jobs(queues):
         by = f" by {queue.paused_by}" if queue.paused_by else ""
         yield _degraded(f"Queue {queue.name} is paused{by}: {_describe_backlog(queue)}.")
@@ -216,10 +216,10 @@ def _stream_reasons(refusing: Sequence[str], paused: Sequence[str], dead: Count)
             f"A consumer group is halted because its cursor does not match the stream: {_listed(refusing)}."
         )
     if paused:
-        yield _degraded(f"{many(len(paused), 'consumer group')} paused: {_listed(paused)}.")
+        yield _degraded(f"{count_with_noun(len(paused), 'consumer group')} paused: {_listed(paused)}.")
     if dead:
         needs = "needs" if dead == Count(1) else "need"
-        yield _degraded(f"{many(dead, 'dead letter')} in streams {needs} attention.")
+        yield _degraded(f"{count_with_noun(dead, 'dead letter')} in streams {needs} attention.")
 
 
 def _is_overdue(queue: QueueStats) -> bool:
@@ -228,9 +228,9 @@ def _is_overdue(queue: QueueStats) -> bool:
 
 def _describe_backlog(queue: QueueStats) -> str:
     if not queue.ready:
-        return f"{many(queue.delayed, 'delayed job')} waiting"
+        return f"{count_with_noun(queue.delayed, 'delayed job')} waiting"
     oldest = "" if queue.oldest_ready is None else f", the oldest for {age(queue.oldest_ready)}"
-    return f"{many(queue.ready, 'ready job')} waiting{oldest}"
+    return f"{count_with_noun(queue.ready, 'ready job')} waiting{oldest}"
 
 
 def _names(workers: Sequence[WorkerStats]) -> str:

@@ -28,7 +28,7 @@ from django_pgbus.worker.stats import WorkerStats
 Text = str | Promise
 
 
-class Kind(StrEnum):
+class StatusKind(StrEnum):
     """The broad category of a status. The admin uses it to choose a colour."""
 
     READY = "ready"
@@ -38,17 +38,17 @@ class Kind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Standing:
+class DisplayStatus:
     """The status of a job: a short `state` label, a one-sentence `reason`, and a `command` that fixes it, if any."""
 
-    kind: Kind
+    kind: StatusKind
     state: Text
     reason: Text
     command: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Situation:
+class SystemSnapshot:
     """A snapshot of the paused queues and the workers, which the status of every job depends on."""
 
     pauses: Pauses
@@ -87,9 +87,9 @@ class ParkedJobRow(Protocol):
     due_at: datetime | None
 
 
-def situation() -> Situation:
+def read_snapshot() -> SystemSnapshot:
     """Read the paused queues and the workers, using two queries."""
-    return Situation(pauses=queue_stats.pauses(), workers=stats.workers())
+    return SystemSnapshot(pauses=queue_stats.pauses(), workers=stats.workers())
 
 
 LEASE_EXPIRED: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
@@ -132,7 +132,7 @@ PARKED_FOR_KEY: Final = _(
     "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
 )
 
-NO_CODE: Final = _(
+TASK_NOT_FOUND: Final = _(
     "The task cannot be imported. It was renamed or removed, or is not deployed on this server yet. If the "
     "worker cannot import it either, each run counts as a failed attempt."
 )
@@ -145,88 +145,92 @@ DELAY_LABELS: Final = {
     "owned": _("owned"),
 }
 
-FINISHED_LABELS: Final[dict[str, tuple[Kind, Text]]] = {
-    "succeeded": (Kind.READY, _("succeeded")),
+FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
+    "succeeded": (StatusKind.READY, _("succeeded")),
     # A skipped job is shown like a success: its event was handled by another job or an earlier run.
-    "skipped": (Kind.READY, _("skipped")),
-    "discarded": (Kind.WAITING, _("discarded")),
-    "dead": (Kind.LOST, _("dead")),
+    "skipped": (StatusKind.READY, _("skipped")),
+    "discarded": (StatusKind.WAITING, _("discarded")),
+    "dead": (StatusKind.LOST, _("dead")),
 }
 
 
-def standing(job: Any, now: Situation) -> Standing:
+def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job in any state. For a finished job, the caller must supply the reason."""
     match job.state:
         case "ready" | "running":
-            return in_line(job, now)
+            return describe_queued(job, now)
         case "delayed":
-            return later(job, now)
+            return describe_delayed(job, now)
         case "parked":
-            return parked(job, now)
-    return ended(job.state)
+            return describe_parked(job, now)
+    return describe_finished(job.state)
 
 
-def ended(state: str, reason: Text = "") -> Standing:
+def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
     """Return the status of a finished job."""
-    kind, label = FINISHED_LABELS.get(state, (Kind.READY, state))
-    return Standing(kind=kind, state=label, reason=reason)
+    kind, label = FINISHED_LABELS.get(state, (StatusKind.READY, state))
+    return DisplayStatus(kind=kind, state=label, reason=reason)
 
 
-def in_line(job: QueuedJobRow, now: Situation) -> Standing:
+def describe_queued(job: QueuedJobRow, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a ready or running job."""
     if job.leased_until is not None:
         names = {"worker": now.name_of(job.worker), "queue": job.queue}
         if job.leased_until < now.pauses.now:
             return _expired_lease_status(job, names, now)
         if job.discard_requested:
-            return Standing(kind=Kind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
-        return Standing(kind=Kind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
+            return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
+        return DisplayStatus(kind=StatusKind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
     if job.queue in now.pauses.queues:
-        return Standing(kind=Kind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
     if unserved := _unserved_reason(job.queue, now):
-        return Standing(
-            kind=Kind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
+        return DisplayStatus(
+            kind=StatusKind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
         )
-    return Standing(kind=Kind.READY, state=_("ready"), reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER)
+    return DisplayStatus(
+        kind=StatusKind.READY, state=_("ready"), reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER
+    )
 
 
-def later(job: DelayedJobRow, now: Situation) -> Standing:
+def describe_delayed(job: DelayedJobRow, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a delayed job."""
     if job.due_at > now.pauses.now:
         state = DELAY_LABELS.get(job.reason, job.reason)
-        return Standing(kind=Kind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
+        return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
     if not any(worker.takes_jobs for worker in now.workers):
-        return Standing(kind=Kind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now))
-    return Standing(kind=Kind.READY, state=_("due"), reason=DUE)
+        return DisplayStatus(
+            kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
+        )
+    return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
 
 
-def parked(job: ParkedJobRow, now: Situation) -> Standing:
+def describe_parked(job: ParkedJobRow, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
     if job.due_at is not None:
         if job.due_at > now.pauses.now:
-            return Standing(kind=Kind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
+            return DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
         if not any(worker.takes_jobs for worker in now.workers):
-            return Standing(
-                kind=Kind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
+            return DisplayStatus(
+                kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
             )
-        return Standing(kind=Kind.READY, state=_("due"), reason=DUE)
+        return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
     if job.queue in now.pauses.queues:
-        return Standing(
-            kind=Kind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
+        return DisplayStatus(
+            kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
     if job.waits_for == "key":
-        return Standing(kind=Kind.WAITING, state=_("waiting for its key"), reason=PARKED_FOR_KEY)
-    return Standing(kind=Kind.WAITING, state=_("waiting for a slot"), reason=PARKED_FOR_SLOT)
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its key"), reason=PARKED_FOR_KEY)
+    return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a slot"), reason=PARKED_FOR_SLOT)
 
 
-def with_code(standing: Standing, *, has_code: bool) -> Standing:
+def flag_missing_task(standing: DisplayStatus, *, has_code: bool) -> DisplayStatus:
     """Replace a ready status with "task not found" if the job's task cannot be imported."""
-    if has_code or standing.kind is not Kind.READY:
+    if has_code or standing.kind is not StatusKind.READY:
         return standing
-    return replace(standing, kind=Kind.LOST, state=_("task not found"), reason=NO_CODE)
+    return replace(standing, kind=StatusKind.LOST, state=_("task not found"), reason=TASK_NOT_FOUND)
 
 
-def runworker_command(queue: str, now: Situation) -> str:
+def runworker_command(queue: str, now: SystemSnapshot) -> str:
     """
     Return the command that starts a worker for `queue`.
 
@@ -241,18 +245,18 @@ def runworker_command(queue: str, now: Situation) -> str:
     return f"manage.py runworker --queues {shlex.quote(queue)}"
 
 
-def _expired_lease_status(job: QueuedJobRow, names: dict[str, str], now: Situation) -> Standing:
+def _expired_lease_status(job: QueuedJobRow, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a claimed job whose lease has expired."""
     state = _("worker unresponsive")
     if job.discard_requested:
-        return Standing(kind=Kind.LOST, state=state, reason=LEASE_EXPIRED_DISCARDED % names)
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_DISCARDED % names)
     if not stats.serving(job.queue, now.workers):
         command = runworker_command(job.queue, now)
-        return Standing(kind=Kind.LOST, state=state, reason=LEASE_EXPIRED_UNSERVED % names, command=command)
-    return Standing(kind=Kind.LOST, state=state, reason=LEASE_EXPIRED % names)
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_UNSERVED % names, command=command)
+    return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED % names)
 
 
-def _unserved_reason(queue: str, now: Situation) -> Text:
+def _unserved_reason(queue: str, now: SystemSnapshot) -> Text:
     """Return a message if no running worker serves `queue`, otherwise an empty string."""
     if not any(worker.takes_jobs for worker in now.workers):
         return NO_WORKER

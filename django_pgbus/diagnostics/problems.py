@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from django_pgbus.diagnostics.doctor import sql
-from django_pgbus.diagnostics.doctor.vacuum import MANY_DEAD, OLD
+from django_pgbus.diagnostics.doctor.vacuum import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_SECONDS
 from django_pgbus.postgres import stats
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.stats import QueueStats
@@ -20,7 +20,7 @@ from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker.stats import Health, WorkerStats, serving
 
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
-LONG_TRANSACTION_SECONDS: Final = OLD
+LONG_TRANSACTION_SECONDS: Final = MAX_TRANSACTION_AGE_SECONDS
 MAX_LISTED_NAMES: Final = 3  # The most names that one message lists. The rest are only counted.
 # How many of the oldest rows of pgbus_messages, and of pgbus_delayed, are checked for tasks that cannot be imported.
 TASK_SAMPLE_ROWS: Final = 500
@@ -88,7 +88,7 @@ def tables() -> list[TableStats]:
 
 def has_many_dead_rows(table: TableStats) -> bool:
     """Return True if the table has enough dead rows to slow down claims."""
-    return table.dead > max(MANY_DEAD, table.live)
+    return table.dead > max(DEAD_ROWS_THRESHOLD, table.live)
 
 
 def long_transactions(seconds: float = LONG_TRANSACTION_SECONDS) -> list[OpenTransaction]:

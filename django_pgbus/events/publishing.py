@@ -28,7 +28,7 @@ from django_pgbus.tasks import tracing
 from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_priority
 
-CHUNK: Final = 500
+MAX_EVENTS_PER_STATEMENT: Final = 500
 MAX_DELAY_SECONDS: Final = 1e9
 
 
@@ -151,13 +151,13 @@ def _store_and_signal(
     """
     bodies = [f'{{"payload":{body}{tail}' for _, body in pairs]
     topics = [topic for topic, _ in pairs]
-    if len(pairs) <= CHUNK:
+    if len(pairs) <= MAX_EVENTS_PER_STATEMENT:
         counts = _store(ids, topics, bodies, options)
     else:
         with transaction.atomic(using=database()):
             counts = []
-            for start in range(0, len(pairs), CHUNK):
-                part = slice(start, start + CHUNK)
+            for start in range(0, len(pairs), MAX_EVENTS_PER_STATEMENT):
+                part = slice(start, start + MAX_EVENTS_PER_STATEMENT)
                 counts += _store(ids[part], topics[part], bodies[part], options)
     for id, topic, copies in zip(ids, topics, counts, strict=True):
         if copies:

@@ -39,13 +39,13 @@ class RunnableHandler(Runnable):
         """Set the current event, so that events published by the handler inherit its correlation id."""
         current.set(call.subject)
 
-    def succeeds(self, call: Call, value: Any) -> None:
+    def send_succeeded(self, call: Call, value: Any) -> None:
         """Send the `event_processed` signal after the handler has returned without an error."""
         signals.event_processed.send_robust(
             sender=type(self), delivery=call.delivery, seconds=time.monotonic() - call.began
         )
 
-    async def asucceeds(self, call: Call, value: Any) -> None:
+    async def asend_succeeded(self, call: Call, value: Any) -> None:
         """
         Send the `event_processed` signal after an async handler has returned without an error.
 
@@ -66,7 +66,7 @@ def event_of(delivery: Delivery) -> Event:
     """Build the `Event` from a claimed job, or raise InvalidPayload if the stored event cannot be decoded."""
     assert delivery.event is not None
     assert delivery.topic is not None
-    body, headers = opened(delivery.payload)
+    body, headers = decode_event(delivery.payload)
     return Event(
         id=delivery.event,
         topic=delivery.topic,
@@ -77,7 +77,7 @@ def event_of(delivery: Delivery) -> Event:
     )
 
 
-def opened(text: str) -> tuple[Any, Mapping[str, Any]]:
+def decode_event(text: str) -> tuple[Any, Mapping[str, Any]]:
     """Decode a stored event into its payload and headers, or raise InvalidPayload."""
     match payload.decode_value(text):
         case {"payload": body, "headers": dict(headers)}:

@@ -1,7 +1,7 @@
 """
 Read-only statistics about events, for the admin, the metrics and the MCP tools.
 
-A copy of an event is the job that delivers the event to one handler. Counting stops at `LIMIT` copies per table, and the
+A copy of an event is the job that delivers the event to one handler. Counting stops at `MAX_COUNT` copies per table, and the
 returned `Count` shows whether there are more. Each function runs a fixed number of queries, regardless of the amount of
 data.
 """
@@ -16,11 +16,11 @@ from uuid import UUID
 
 from django_pgbus.events import stats_sql
 from django_pgbus.events.topics import lookups
-from django_pgbus.queues.stats import LIMIT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 
-MOST_COPIES: Final = 50
-MOST_SUBSCRIPTIONS: Final = 200
-REACH: Final = 10_000  # a text search reads at most this many rows
+MAX_COPIES: Final = 50
+MAX_SUBSCRIPTIONS: Final = 200
+MAX_SEARCHED_ROWS: Final = 10_000  # a text search reads at most this many rows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,45 +90,49 @@ class SubscriptionStats:
 
 def counts() -> Counts:
     """Return the number of event handler jobs in each state."""
-    row = stats_sql.COUNTS.row(limit=LIMIT)
+    row = stats_sql.COUNTS.row(limit=MAX_COUNT)
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
-    more = row.in_line > LIMIT
+    more = row.in_line > MAX_COUNT
     return Counts(
-        ready=Count(min(row.ready, LIMIT), more),
-        running=Count(min(row.running, LIMIT), more),
+        ready=Count(min(row.ready, MAX_COUNT), more),
+        running=Count(min(row.running, MAX_COUNT), more),
         delayed=_count(row.delayed),
         dead=_count(row.dead),
         processed=_count(row.processed),
     )
 
 
-def pending(text: str = "", most: int = MOST_COPIES) -> list[Copy]:
+def pending(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the unfinished handler jobs whose topic or handler path contains `text`, oldest event first."""
-    return [Copy(**row._asdict()) for row in stats_sql.PENDING.rows(text=text.lower(), reach=REACH, most=most)]
+    return [
+        Copy(**row._asdict()) for row in stats_sql.PENDING.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)
+    ]
 
 
-def dead(text: str = "", most: int = MOST_COPIES) -> list[Copy]:
+def dead(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the dead-lettered handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [Copy(**row._asdict()) for row in stats_sql.DEAD.rows(text=text.lower(), reach=REACH, most=most)]
+    return [Copy(**row._asdict()) for row in stats_sql.DEAD.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
 
 
-def processed(text: str = "", most: int = MOST_COPIES) -> list[Copy]:
+def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the archived handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [Copy(**row._asdict()) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=REACH, most=most)]
+    return [
+        Copy(**row._asdict()) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)
+    ]
 
 
-def copies(event: UUID, most: int = MOST_COPIES) -> list[Copy]:
+def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
     """Return the handler jobs of one event in any state, ordered by job id."""
     return [Copy(**row._asdict()) for row in stats_sql.COPIES.rows(event=event, most=most)]
 
 
-def subscriptions(text: str = "", most: int = MOST_SUBSCRIPTIONS) -> list[SubscriptionStats]:
+def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[SubscriptionStats]:
     """
     Return up to `most` subscriptions, ordered by handler path.
 
     `text` selects the subscriptions whose pattern or handler path contains it, or whose pattern matches it as a topic.
     """
-    rows = stats_sql.SUBSCRIPTIONS.rows(text=text, reach=REACH, most=most)
+    rows = stats_sql.SUBSCRIPTIONS.rows(text=text, reach=MAX_SEARCHED_ROWS, most=most)
     return [SubscriptionStats(**row._asdict()) for row in rows]
 
 
@@ -145,5 +149,5 @@ def handled(topics: Iterable[str]) -> set[str]:
 
 
 def _count(number: int) -> Count:
-    """Turn a row count that stopped at `LIMIT` + 1 into a `Count` that shows whether there are more rows."""
-    return Count(min(number, LIMIT), number > LIMIT)
+    """Turn a row count that stopped at `MAX_COUNT` + 1 into a `Count` that shows whether there are more rows."""
+    return Count(min(number, MAX_COUNT), number > MAX_COUNT)

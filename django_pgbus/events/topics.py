@@ -116,11 +116,11 @@ def _problem(text: str, whole: str | None = None) -> str | None:
         return "is empty"
     if len(text if whole is None else whole) > MAX_LENGTH:
         return f"is longer than {MAX_LENGTH} characters"
-    return _wrong_word(text)
+    return _word_problem(text)
 
 
 @lru_cache(maxsize=4096)
-def _wrong_word(text: str) -> str | None:
+def _word_problem(text: str) -> str | None:
     words = text.split(".")
     if "" in words:
         return "has an empty word (it starts or ends with a dot, or has two dots in a row)"

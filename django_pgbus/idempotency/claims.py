@@ -18,12 +18,12 @@ from django_pgbus.queues.message import Delivery, token_arrays
 # Identifies an idempotency claim: (event id, dotted path of the handler).
 Key = tuple[UUID, str]
 
-REMEMBERED: Final = 10_000
-REMEMBERED_FOR: Final = 300.0
+MAX_CACHED_CLAIMS: Final = 10_000
+CACHE_TTL_SECONDS: Final = 300.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Claim:
+class EventClaim:
     """
     The state of an idempotency claim: the row that records that a handler is handling, or has handled, an event.
 
@@ -66,13 +66,13 @@ class CompletedCache:
 
     def add(self, deliveries: Iterable[Delivery]) -> None:
         """Remember that these jobs have handled their events. Call this only after the completed claims are committed."""
-        until = time.monotonic() + REMEMBERED_FOR
+        until = time.monotonic() + CACHE_TTL_SECONDS
         with self._lock:
             for delivery in deliveries:
                 key = key_of(delivery), delivery.server
                 self._until[key] = until
                 self._until.move_to_end(key)
-            while len(self._until) > REMEMBERED:
+            while len(self._until) > MAX_CACHED_CLAIMS:
                 self._until.popitem(last=False)
 
     def __contains__(self, delivery: Delivery) -> bool:
@@ -96,15 +96,15 @@ def key_of(delivery: Delivery) -> Key:
     return delivery.event, delivery.task
 
 
-def look(keys: Iterable[Key]) -> dict[Key, Claim]:
+def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
     """Return the existing claims for these (event id, handler path) pairs. Takes no lock."""
     if not (unique_keys := sorted(set(keys))):
         return {}
-    rows = sql.LOOK.tuples(
+    rows = sql.FIND.tuples(
         events=[event for event, _ in unique_keys], handlers=[handler for _, handler in unique_keys], lease=_lease()
     )
-    names = Claim.__slots__
-    found = [Claim(**dict(zip(names, row, strict=True))) for row in rows]
+    names = EventClaim.__slots__
+    found = [EventClaim(**dict(zip(names, row, strict=True))) for row in rows]
     return {claim.key: claim for claim in found}
 
 
@@ -141,7 +141,7 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
     return {id for (id,) in sql.RELEASE.tuples(**_holder_arrays(pairs))} if pairs else set()
 
 
-def stamp(deliveries: Sequence[Delivery]) -> None:
+def renew_leases(deliveries: Sequence[Delivery]) -> None:
     """
     Extend the leases on the idempotency claims of running handlers. The heartbeat calls this after it renews their jobs.
 
@@ -150,10 +150,10 @@ def stamp(deliveries: Sequence[Delivery]) -> None:
     Locks: processed_events (SKIP LOCKED).
     """
     if running := [d for d in deliveries if d.event is not None and not d.ended]:
-        sql.STAMP.count(**token_arrays(running), lease=_lease())
+        sql.RENEW_LEASES.count(**token_arrays(running), lease=_lease())
 
 
-heartbeat.on_renewed.append(stamp)
+heartbeat.on_renewed.append(renew_leases)
 
 
 def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:

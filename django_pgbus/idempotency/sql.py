@@ -15,7 +15,7 @@ from django_pgbus.postgres import Statement
 # still in the same run (has the same delivery number). For one lease period after PostgreSQL starts, no lease counts as
 # expired, which gives workers time to reconnect. `remaining` is the number of seconds for which the claim is certain to
 # stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
-LOOK = Statement(
+FIND = Statement(
     sql="""
     SELECT claim.event_id,
            claim.handler,
@@ -94,7 +94,7 @@ TAKE = Statement(
 )
 
 # Renew the pending claims of running handlers. The heartbeat runs this right after it renews the job leases.
-STAMP = Statement(
+RENEW_LEASES = Statement(
     sql="""
     WITH mine AS (
         SELECT claim.event_id, claim.handler
@@ -263,7 +263,7 @@ PURGE_CLAIMS = Statement(
 # Delete old pending idempotency claims whose job no longer exists. This happens if the job was deleted manually, or was
 # requeued during its run and then discarded. Deleting is safe, because a new job for the same event and handler would take
 # over such a claim anyway.
-PURGE_DESERTED = Statement(
+PURGE_ORPHANED = Statement(
     sql="""
     WITH deserted AS (
         SELECT claim.event_id, claim.handler

@@ -1,7 +1,7 @@
 """
 Read-only statistics about idempotency claims and event counts, for the admin, the metrics and the MCP tools.
 
-Counting stops at `LIMIT` rows, and the returned `Count` shows whether there are more. Each function runs a fixed number
+Counting stops at `MAX_COUNT` rows, and the returned `Count` shows whether there are more. Each function runs a fixed number
 of queries, regardless of the amount of data.
 """
 
@@ -14,10 +14,10 @@ from uuid import UUID
 
 from django_pgbus.conf import get_settings
 from django_pgbus.idempotency import stats_sql
-from django_pgbus.queues.stats import LIMIT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 
 MAX_CLAIMS: Final = 50
-MOST_TOPICS: Final = 50
+MAX_TOPICS: Final = 50
 MAX_SEARCHED_ROWS: Final = 10_000  # a text search reads at most this many rows
 
 
@@ -64,7 +64,7 @@ class Skipped:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Unrouted:
+class UnroutedTopic:
     """The number of events with one topic that matched no handler, and the time of the latest one."""
 
     topic: str
@@ -74,12 +74,12 @@ class Unrouted:
 
 def counts() -> ClaimCounts:
     """Return the number of idempotency claims in each state."""
-    row = stats_sql.COUNTS.row(limit=LIMIT, lease=_lease())
-    more = row.pending > LIMIT
+    row = stats_sql.COUNTS.row(limit=MAX_COUNT, lease=_lease())
+    more = row.pending > MAX_COUNT
     return ClaimCounts(
-        running=Count(min(row.pending - row.silent, LIMIT), more),
-        silent=Count(min(row.silent, LIMIT), more),
-        completed=Count(min(row.completed, LIMIT), row.completed > LIMIT),
+        running=Count(min(row.pending - row.silent, MAX_COUNT), more),
+        silent=Count(min(row.silent, MAX_COUNT), more),
+        completed=Count(min(row.completed, MAX_COUNT), row.completed > MAX_COUNT),
     )
 
 
@@ -96,23 +96,23 @@ def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
 def skipped() -> list[Skipped]:
     """Return, for each reason, how many jobs of idempotent handlers were skipped as duplicates."""
     return [
-        Skipped(reason=row.reason, number=Count(row.amount, row.rows > LIMIT), last_at=row.last_at)
-        for row in stats_sql.SKIPPED.rows(limit=LIMIT)
+        Skipped(reason=row.reason, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
+        for row in stats_sql.SKIPPED.rows(limit=MAX_COUNT)
     ]
 
 
-def unrouted(text: str = "", most: int = MOST_TOPICS) -> list[Unrouted]:
+def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
     """Return the topics that matched no handler and contain `text`, most recently published first."""
     return [
-        Unrouted(topic=row.topic, number=Count(row.amount, row.rows > LIMIT), last_at=row.last_at)
-        for row in stats_sql.UNROUTED.rows(text=text.lower(), limit=LIMIT, most=most)
+        UnroutedTopic(topic=row.topic, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
+        for row in stats_sql.UNROUTED.rows(text=text.lower(), limit=MAX_COUNT, most=most)
     ]
 
 
 def unrouted_total() -> Count:
     """Return how many events matched no handler. Only topics published within `ARCHIVE_RETENTION` are included."""
-    row = stats_sql.UNROUTED_TOTAL.row(limit=LIMIT)
-    return Count(row.amount, row.rows > LIMIT)
+    row = stats_sql.UNROUTED_TOTAL.row(limit=MAX_COUNT)
+    return Count(row.amount, row.rows > MAX_COUNT)
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:

@@ -7,8 +7,8 @@ from typing import Final
 from django_pgbus.conf import get_settings
 from django_pgbus.idempotency import sql
 
-BATCH: Final = 1000
-ROWS: Final = 10_000
+MAX_ROWS: Final = 1000
+MAX_MERGED_ROWS: Final = 10_000
 
 
 def purge_claims() -> int:
@@ -19,16 +19,16 @@ def purge_claims() -> int:
 
     Locks: processed_events (SKIP LOCKED).
     """
-    return sql.PURGE_CLAIMS.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=BATCH)
+    return sql.PURGE_CLAIMS.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
 
 
-def purge_deserted() -> int:
+def purge_orphaned() -> int:
     """
     Delete pending claims that expired more than `IDEMPOTENCY_TTL` ago and whose job no longer exists.
 
     Return the number deleted. Locks: processed_events (SKIP LOCKED).
     """
-    return sql.PURGE_DESERTED.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=BATCH)
+    return sql.PURGE_ORPHANED.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
 
 
 def sum_counts() -> int:
@@ -37,7 +37,7 @@ def sum_counts() -> int:
 
     Locks: event_counts (SKIP LOCKED).
     """
-    return int(sql.SUM_COUNTS.row(limit=BATCH, rows=ROWS).rows)
+    return int(sql.SUM_COUNTS.row(limit=MAX_ROWS, rows=MAX_MERGED_ROWS).rows)
 
 
 def purge_counts() -> int:
@@ -46,4 +46,4 @@ def purge_counts() -> int:
 
     Return the number of rows deleted. Locks: event_counts (SKIP LOCKED).
     """
-    return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=BATCH)
+    return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)

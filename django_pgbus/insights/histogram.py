@@ -9,7 +9,7 @@ from typing import Final
 # The inclusive upper bound of each bucket, in seconds. One extra bucket holds all longer durations.
 BOUNDS: Final[tuple[float, ...]] = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800)
 BUCKETS: Final = len(BOUNDS) + 1
-NONE: Final = (0,) * BUCKETS
+EMPTY_HISTOGRAM: Final = (0,) * BUCKETS
 
 
 def bucket(seconds: float) -> int:

@@ -10,7 +10,7 @@ from django.db import models
 from django.utils.translation import gettext_lazy as _
 
 
-class Counts(ArrayField):  # type: ignore[type-arg, unused-ignore]  # generic only in some django-stubs versions
+class HistogramField(ArrayField):  # type: ignore[type-arg, unused-ignore]  # generic only in some django-stubs versions
     """
     An ArrayField that works without `django.contrib.postgres` in INSTALLED_APPS.
 
@@ -56,8 +56,8 @@ class RunCount(models.Model):
     wait_seconds = models.FloatField(_("total wait time in seconds"), db_default=0.0)
     longest = models.FloatField(_("longest run time in seconds"), db_default=0.0)
     # Histograms of the run times and queue waits, with the buckets of `histogram.BOUNDS`.
-    run = Counts(models.BigIntegerField(), verbose_name=_("run time histogram"))
-    wait = Counts(models.BigIntegerField(), verbose_name=_("wait time histogram"))
+    run = HistogramField(models.BigIntegerField(), verbose_name=_("run time histogram"))
+    wait = HistogramField(models.BigIntegerField(), verbose_name=_("wait time histogram"))
 
     class Meta:
         db_table = "pgbus_run_counts"

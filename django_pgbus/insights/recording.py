@@ -13,11 +13,11 @@ from django_pgbus.conf import database
 from django_pgbus.insights import sql
 from django_pgbus.insights.histogram import BOUNDS, BUCKETS
 from django_pgbus.postgres.arrays import numbers, texts
-from django_pgbus.postgres.lock_timeout import wait_at_most
+from django_pgbus.postgres.lock_timeout import set_lock_timeout
 from django_pgbus.queues.message import Delivery
 
 # The maximum number of (task, queue) pairs that a worker counts separately between two writes of its statistics.
-MOST: Final = 500
+MAX_PAIRS: Final = 500
 # How long the INSERT of the statistics waits if their table is locked.
 WRITE_LOCK_TIMEOUT: Final = "100ms"
 # The key, with an empty queue and task, under which runs are counted once the maximum number of pairs is reached.
@@ -26,7 +26,7 @@ OVERFLOW_PAIR: Final = ("", "", False)
 Pair = tuple[str, str, bool]  # queue, task path, and whether the task is an event handler
 
 
-class Verdict(IntEnum):
+class RunOutcome(IntEnum):
     """The outcome under which a run is counted."""
 
     SUCCEEDED = 0
@@ -37,8 +37,8 @@ class Verdict(IntEnum):
     HANDED_BACK = 5
 
 
-# The last `Verdict` whose durations are recorded. Runs with a higher value (SUPERSEDED, HANDED_BACK) are only counted.
-LAST_TIMED_OUTCOME: Final = int(Verdict.SNOOZED)
+# The last `RunOutcome` whose durations are recorded. Runs with a higher value (SUPERSEDED, HANDED_BACK) are only counted.
+LAST_TIMED_OUTCOME: Final = int(RunOutcome.SNOOZED)
 
 
 class RunSums:
@@ -47,7 +47,7 @@ class RunSums:
     __slots__ = ("longest", "numbers", "run", "run_seconds", "wait", "wait_seconds")
 
     def __init__(self) -> None:
-        self.numbers = [0] * len(Verdict)
+        self.numbers = [0] * len(RunOutcome)
         self.run_seconds = self.wait_seconds = self.longest = 0.0
         self.run = [0] * BUCKETS
         self.wait = [0] * BUCKETS
@@ -67,7 +67,7 @@ class Tally:
     def __len__(self) -> int:
         return len(self._counts)
 
-    def add(self, delivery: Delivery, outcome: Verdict, ran_for: float | None) -> None:
+    def add(self, delivery: Delivery, outcome: RunOutcome, ran_for: float | None) -> None:
         """
         Count a run, and record its run time and queue wait unless the run lost its lease or was requeued.
 
@@ -89,7 +89,7 @@ class Tally:
             count.wait[bisect_left(BOUNDS, waited)] += 1
 
     def _new(self, pair: Pair) -> RunSums:
-        if len(self._counts) >= MOST:
+        if len(self._counts) >= MAX_PAIRS:
             pair = OVERFLOW_PAIR
         return self._counts.setdefault(pair, RunSums())
 
@@ -105,7 +105,7 @@ class Tally:
         if not self._counts:
             return 0
         with transaction.atomic(using=database()):
-            wait_at_most(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
+            set_lock_timeout(WRITE_LOCK_TIMEOUT)  # Statistics must not block the worker if the table is locked.
             written = sql.COUNT.count(**_columns(self._counts))
             self._counts = {}
         return written
@@ -119,7 +119,7 @@ def _columns(counts: dict[Pair, RunSums]) -> dict[str, Any]:
         "queues": texts(queues),
         "tasks": texts(tasks),
         "events": list(events),
-        **{outcome.name.lower(): numbers(by_outcome[outcome]) for outcome in Verdict},
+        **{outcome.name.lower(): numbers(by_outcome[outcome]) for outcome in RunOutcome},
         "run_seconds": numbers([row.run_seconds for row in rows]),
         "wait_seconds": numbers([row.wait_seconds for row in rows]),
         "longest": numbers([row.longest for row in rows]),

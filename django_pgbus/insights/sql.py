@@ -122,7 +122,7 @@ ROLL_UP = Statement(
 
 # --- retention ----------------------------------------------------------------------------------------
 
-FORGET = Statement(
+PURGE = Statement(
     sql="""
     DELETE FROM pgbus_run_counts
     WHERE id = ANY (ARRAY(

@@ -14,7 +14,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from django_pgbus.insights import stats_sql
-from django_pgbus.insights.histogram import BOUNDS, NONE, percentile
+from django_pgbus.insights.histogram import BOUNDS, EMPTY_HISTOGRAM, percentile
 
 __all__ = [
     "BOUNDS",
@@ -126,7 +126,7 @@ class Point:
     wait_p95: float | None
 
 
-NOTHING: Final = Runs(
+NO_RUNS: Final = Runs(
     task="",
     queue="",
     event=False,
@@ -139,8 +139,8 @@ NOTHING: Final = Runs(
     run_seconds=0.0,
     wait_seconds=0.0,
     longest=0.0,
-    run=NONE,
-    wait=NONE,
+    run=EMPTY_HISTOGRAM,
+    wait=EMPTY_HISTOGRAM,
 )
 
 
@@ -155,7 +155,7 @@ def totals(most: int = 500) -> list[Runs]:
 
 def overall(window: Window, task: str = "", queue: str = "") -> Runs:
     """Return the combined statistics of all runs in a window, optionally filtered by `task` and `queue`."""
-    return next(iter(_grouped(window, task=task, queue=queue, most=1)), NOTHING)
+    return next(iter(_grouped(window, task=task, queue=queue, most=1)), NO_RUNS)
 
 
 def by_task(window: Window, most: int = 50, order: str = "run_seconds", task: str = "", queue: str = "") -> list[Runs]:
@@ -187,8 +187,8 @@ def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
             succeeded=row.succeeded,
             failed=row.failed,
             dead=row.dead,
-            run_p95=percentile(row.run or NONE, 0.95, row.longest),
-            wait_p95=percentile(row.wait or NONE, 0.95),
+            run_p95=percentile(row.run or EMPTY_HISTOGRAM, 0.95, row.longest),
+            wait_p95=percentile(row.wait or EMPTY_HISTOGRAM, 0.95),
         )
         for row in rows
     ]

@@ -6,8 +6,8 @@ from typing import Final
 
 from django_pgbus.insights import sql
 
-BATCH: Final = 10_000
-MINUTES_FOR: Final = "2 hours"
+MAX_ROWS: Final = 10_000
+MINUTE_RETENTION: Final = "2 hours"
 TEN_MINUTE_RETENTION: Final = "26 hours"
 HOUR_RETENTION: Final = "8 days"
 # The all-time statistics of a (task, queue) pair are deleted once it has not run for this long.
@@ -29,7 +29,7 @@ def sum_minutes() -> int:
 
     Locks: run_counts (SKIP LOCKED).
     """
-    return _roll_up("minute", "ten_minutes", span="10 minutes", age=MINUTES_FOR)
+    return _roll_up("minute", "ten_minutes", span="10 minutes", age=MINUTE_RETENTION)
 
 
 def sum_ten_minutes() -> int:
@@ -43,7 +43,7 @@ def sum_ten_minutes() -> int:
 
 def purge_hours() -> int:
     """Delete hourly rows older than eight days, and return the number deleted. Locks: run_counts (SKIP LOCKED)."""
-    return sql.FORGET.count(resolution="hour", age=HOUR_RETENTION, limit=BATCH)
+    return sql.PURGE.count(resolution="hour", age=HOUR_RETENTION, limit=MAX_ROWS)
 
 
 def purge_totals() -> int:
@@ -52,8 +52,8 @@ def purge_totals() -> int:
 
     Locks: run_counts (SKIP LOCKED).
     """
-    return sql.FORGET.count(resolution="total", age=TOTAL_RETENTION, limit=BATCH)
+    return sql.PURGE.count(resolution="total", age=TOTAL_RETENTION, limit=MAX_ROWS)
 
 
 def _roll_up(finer: str, coarser: str, *, span: str, age: str) -> int:
-    return int(sql.ROLL_UP.row(finer=finer, coarser=coarser, span=span, age=age, limit=BATCH).rows)
+    return int(sql.ROLL_UP.row(finer=finer, coarser=coarser, span=span, age=age, limit=MAX_ROWS).rows)

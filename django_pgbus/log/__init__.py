@@ -6,6 +6,6 @@ job id, queue and attempt.
 """
 
 from django_pgbus.log import events, jobs, schedules, streams, workers
-from django_pgbus.log.records import FIELDS, LINES, RENAMED, logger
+from django_pgbus.log.records import FIELD_NAMES, FIELDS, RECEIVERS, logger
 
-__all__ = ["FIELDS", "LINES", "RENAMED", "events", "jobs", "logger", "schedules", "streams", "workers"]
+__all__ = ["FIELDS", "FIELD_NAMES", "RECEIVERS", "events", "jobs", "logger", "schedules", "streams", "workers"]

@@ -6,12 +6,12 @@ import logging
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import attempts_run, error_label, job_label, line, logger
+from django_pgbus.log.records import attempts_run, error_label, job_label, logger, logs_signal
 from django_pgbus.log.tracebacks import django_reaches_our_handlers, with_traceback
 from django_pgbus.tasks.redaction import secret_keys
 
 
-@line(signals.attempt_failed)
+@logs_signal(signals.attempt_failed)
 def _attempt_failed(*, delivery: Any, exception: BaseException, delay: float, **kwargs: Any) -> None:
     logger.warning(
         "%s failed: %s. Next attempt in %.1f s.",
@@ -22,7 +22,7 @@ def _attempt_failed(*, delivery: Any, exception: BaseException, delay: float, **
     )
 
 
-@line(signals.task_dead_lettered)
+@logs_signal(signals.task_dead_lettered)
 def _task_dead_lettered(
     *, delivery: Any, exception: BaseException | None, reason: str, logged: bool = False, **kwargs: Any
 ) -> None:
@@ -33,110 +33,110 @@ def _task_dead_lettered(
     logger.error("%s was dead-lettered: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
 
 
-@line(signals.task_snoozed)
+@logs_signal(signals.task_snoozed)
 def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
     logger.info("%s snoozed for %.1f s.", job_label(delivery), delay)
 
 
-@line(signals.task_superseded)
+@logs_signal(signals.task_superseded)
 def _task_superseded(*, delivery: Any, **kwargs: Any) -> None:
     logger.warning("%s was superseded: its lease expired, so its result was not stored.", job_label(delivery))
 
 
-@line(signals.task_timed_out)
+@logs_signal(signals.task_timed_out)
 def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
     logger.warning("%s exceeded its timeout%s.", job_label(delivery), " and did not stop" if hard else "")
 
 
-@line(signals.task_discarded)
+@logs_signal(signals.task_discarded)
 def _task_discarded(*, delivery: Any, **kwargs: Any) -> None:
     logger.info("%s was discarded.", job_label(delivery))
 
 
-@line(signals.job_not_unique)
+@logs_signal(signals.job_not_unique)
 def _job_not_unique(*, task: str, key: str, holder: Any, policy: str, **kwargs: Any) -> None:
     level = logging.WARNING if policy == "log" else logging.DEBUG
     by = f"job or batch {holder}" if holder else "another job"
     logger.log(level, "%s was dropped: %s holds the uniqueness key %.200r.", task, by, key)
 
 
-@line(signals.limit_reached)
+@logs_signal(signals.limit_reached)
 def _limit_reached(*, task: str, key: str, limit: int, **kwargs: Any) -> None:
     logger.debug("%s was dropped: the key %.200r has reached its concurrency limit of %d.", task, key, limit)
 
 
-@line(signals.jobs_parked)
+@logs_signal(signals.jobs_parked)
 def _jobs_parked(*, count: int, **kwargs: Any) -> None:
     logger.debug("Parked %d jobs until a concurrency slot or uniqueness key is free.", count)
 
 
-@line(signals.jobs_promoted)
+@logs_signal(signals.jobs_promoted)
 def _jobs_promoted(*, count: int, **kwargs: Any) -> None:
     logger.debug("Promoted %d parked jobs to their queues.", count)
 
 
-@line(signals.holders_presumed_dead)
+@logs_signal(signals.holders_presumed_dead)
 def _holders_presumed_dead(*, count: int, **kwargs: Any) -> None:
     logger.warning("Freed the concurrency slots of %d jobs whose workers stopped sending heartbeats.", count)
 
 
-@line(signals.promotion_failed)
+@logs_signal(signals.promotion_failed)
 def _promotion_failed(*, key: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("Could not promote the parked jobs of the key %.200r.", secret_keys.for_log(key), exc_info=exception)
 
 
-@line(signals.key_taken_over)
+@logs_signal(signals.key_taken_over)
 def _key_taken_over(*, key: str, **kwargs: Any) -> None:
     logger.warning("Released the uniqueness key %.200r: its job's lease expired.", secret_keys.for_log(key))
 
 
-@line(signals.batch_finished)
+@logs_signal(signals.batch_finished)
 def _batch_finished(*, id: int, total: int, failed: int, **kwargs: Any) -> None:
     logger.info("Batch %d finished: %d jobs, %d failed.", id, total, failed)
 
 
-@line(signals.batch_not_finished)
+@logs_signal(signals.batch_not_finished)
 def _batch_not_finished(*, id: int, exception: BaseException, **kwargs: Any) -> None:
     logger.error("Could not finish batch %d; it will be tried again.", id, exc_info=exception)
 
 
-@line(signals.batch_repaired)
+@logs_signal(signals.batch_repaired)
 def _batch_repaired(*, id: int, count: int, **kwargs: Any) -> None:
     logger.error(
         "Batch %d: %d member jobs no longer exist and were counted as failed. Were they deleted manually?", id, count
     )
 
 
-@line(signals.backoff_broken)
+@logs_signal(signals.backoff_broken)
 def _backoff_broken(*, task: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("The backoff function of %s failed; using the default backoff.", task, exc_info=exception)
 
 
-@line(signals.leases_released)
+@logs_signal(signals.leases_released)
 def _leases_released(*, count: int, **kwargs: Any) -> None:
     logger.warning("Requeued %d jobs whose leases expired.", count)
 
 
-@line(signals.server_changed)
+@logs_signal(signals.server_changed)
 def _server_changed(**kwargs: Any) -> None:
     logger.info("The database server was restarted or replaced; rescanning all queues.")
 
 
-@line(signals.jobs_handed_back)
+@logs_signal(signals.jobs_handed_back)
 def _jobs_handed_back(*, count: int, **kwargs: Any) -> None:
     logger.info("Requeued %d jobs without counting an attempt.", count)
 
 
-@line(signals.wake_failed)
+@logs_signal(signals.wake_failed)
 def _wake_failed(*, exception: BaseException, **kwargs: Any) -> None:
     logger.error("Could not notify workers; they will find the jobs at their next poll.", exc_info=exception)
 
 
-@line(signals.queue_paused)
+@logs_signal(signals.queue_paused)
 def _queue_paused(*, queue: str, by: str, **kwargs: Any) -> None:
     logger.info("Queue %s paused by %s.", queue, by or "code")
 
 
-@line(signals.queue_resumed)
+@logs_signal(signals.queue_resumed)
 def _queue_resumed(*, queue: str, by: str, **kwargs: Any) -> None:
     logger.info("Queue %s resumed by %s.", queue, by or "code")

@@ -21,7 +21,7 @@ FIELDS: Final = (
     *("policy", "position", "positions", "queue", "reason", "reclaims", "restart", "seconds", "section", "stream"),
     *("succeeded", "task", "topic", "total", "worker"),
 )
-RENAMED: Final = {"event_id": "event", "id": "batch"}
+FIELD_NAMES: Final = {"event_id": "event", "id": "batch"}
 DELIVERY_FIELDS: Final = ("task", "id", "queue", "delivery", "attempts", "batch", "event", "topic")
 
 _current_signal: ContextVar[tuple[str, dict[str, Any]]] = ContextVar("pgbus_current_signal", default=("", {}))
@@ -34,12 +34,12 @@ class _WithFields(logging.LoggerAdapter[logging.Logger]):
 
 logger = _WithFields(logging.getLogger("django_pgbus"), {})
 
-LINES: Final[dict[Signal, Callable[..., None]]] = {}
+RECEIVERS: Final[dict[Signal, Callable[..., None]]] = {}
 
 
 def _fields(signal: str, named: dict[str, Any]) -> dict[str, Any]:
     """Return the log fields for a signal's arguments, as strings and numbers."""
-    values = {name: named.get(name) for name in FIELDS} | {new: named.get(old) for old, new in RENAMED.items()}
+    values = {name: named.get(name) for name in FIELDS} | {new: named.get(old) for old, new in FIELD_NAMES.items()}
     delivery, exception = named.get("delivery"), named.get("exception")
     if delivery is not None:
         values |= {name: getattr(delivery, name, None) for name in DELIVERY_FIELDS}
@@ -77,7 +77,7 @@ def error_label(exception: BaseException) -> str:
     return type(exception).__name__
 
 
-def line(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]:
+def logs_signal(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Connect the decorated function to `signal`. Its records get the signal's arguments as fields."""
     name = next(name for name, value in vars(signals).items() if value is signal)
 
@@ -90,7 +90,7 @@ def line(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]
             finally:
                 _current_signal.reset(token)
 
-        LINES[signal] = function
+        RECEIVERS[signal] = function
         signal.connect(write, weak=False, dispatch_uid=f"pgbus.log.{function.__name__}")
         return function
 

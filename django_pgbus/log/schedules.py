@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import line, logger
+from django_pgbus.log.records import logger, logs_signal
 from django_pgbus.log.tracebacks import with_traceback
 
 SKIP_REASONS = {
@@ -18,7 +18,7 @@ SKIP_REASONS = {
 }
 
 
-@line(signals.slots_skipped)
+@logs_signal(signals.slots_skipped)
 def _slots_skipped(*, name: str, reason: str, slot: datetime, count: int | None, **kwargs: Any) -> None:
     slots = "the slot" if count == 1 else f"{count or 'many'} slots up to"
     # Skips for other reasons are intended by the schedule's options.
@@ -26,7 +26,7 @@ def _slots_skipped(*, name: str, reason: str, slot: datetime, count: int | None,
     logger.log(level, "Schedule %s skipped %s %s: %s.", name, slots, slot.isoformat(), SKIP_REASONS.get(reason, reason))
 
 
-@line(signals.schedule_failed)
+@logs_signal(signals.schedule_failed)
 def _schedule_failed(*, name: str, task: str, count: int, **kwargs: Any) -> None:
     others = f" (and {count - 1} more)" if count > 1 else ""
     logger.error(
@@ -34,19 +34,19 @@ def _schedule_failed(*, name: str, task: str, count: int, **kwargs: Any) -> None
     )
 
 
-@line(signals.schedule_paused)
+@logs_signal(signals.schedule_paused)
 def _schedule_paused(*, name: str, paused: bool, by: str, **kwargs: Any) -> None:
     logger.info("Schedule %s was %s by %s.", name, "paused" if paused else "resumed", by or "code")
 
 
-@line(signals.schedule_replaced)
+@logs_signal(signals.schedule_replaced)
 def _schedule_replaced(*, name: str, task: str, **kwargs: Any) -> None:
     logger.warning(
         "@recurring replaced the run-time schedule %s, which ran %s, because it has the same name.", name, task
     )
 
 
-@line(signals.schedule_not_discovered)
+@logs_signal(signals.schedule_not_discovered)
 def _schedule_not_discovered(*, name: str, **kwargs: Any) -> None:
     logger.warning(
         "Schedule %s will not fire, because its module was imported after the worker had started. "

@@ -5,49 +5,49 @@ from __future__ import annotations
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import line, logger
+from django_pgbus.log.records import logger, logs_signal
 from django_pgbus.log.tracebacks import with_traceback
 from django_pgbus.tasks.execution import sentry
 
 
-@line(signals.stream_created)
+@logs_signal(signals.stream_created)
 def _stream_created(*, stream: str, **kwargs: Any) -> None:
     logger.info("Created stream %s.", stream)
 
 
-@line(signals.partitions_made)
+@logs_signal(signals.partitions_made)
 def _partitions_made(*, stream: str, count: int, **kwargs: Any) -> None:
     logger.info("Created %d partitions for stream %s.", count, stream)
 
 
-@line(signals.partitions_dropped)
+@logs_signal(signals.partitions_dropped)
 def _partitions_dropped(*, stream: str, count: int, **kwargs: Any) -> None:
     logger.info("Dropped %d partitions of stream %s that were past their retention.", count, stream)
 
 
-@line(signals.group_created)
+@logs_signal(signals.group_created)
 def _group_created(*, stream: str, group: str, position: int, **kwargs: Any) -> None:
     logger.info("Created consumer group %s/%s, starting after position %d.", stream, group, position)
 
 
-@line(signals.groups_followed)
+@logs_signal(signals.groups_followed)
 def _groups_followed(*, groups: str, **kwargs: Any) -> None:
     logger.info("Running consumer groups: %s.", groups)
 
 
-@line(signals.groups_unknown)
+@logs_signal(signals.groups_unknown)
 def _groups_unknown(*, pattern: str, known: Any, **kwargs: Any) -> None:
     logger.warning(
         "--streams %s matches no declared consumer group. Declared groups: %s.", pattern, ", ".join(known) or "none"
     )
 
 
-@line(signals.group_paused)
+@logs_signal(signals.group_paused)
 def _group_paused(*, stream: str, group: str, paused: bool, by: str, **kwargs: Any) -> None:
     logger.info("Consumer group %s/%s was %s by %s.", stream, group, "paused" if paused else "resumed", by or "code")
 
 
-@line(signals.group_rewound)
+@logs_signal(signals.group_rewound)
 def _group_rewound(*, stream: str, group: str, position: int, positions: int, by: str, **kwargs: Any) -> None:
     logger.warning(
         "Consumer group %s/%s was rewound to position %d by %s; %d positions will be handled again.",
@@ -55,17 +55,17 @@ def _group_rewound(*, stream: str, group: str, position: int, positions: int, by
     )
 
 
-@line(signals.group_refused)
+@logs_signal(signals.group_refused)
 def _group_refused(*, stream: str, group: str, reason: str, **kwargs: Any) -> None:
     logger.error("Consumer group %s/%s is halted: %s", stream, group, reason)
 
 
-@line(signals.group_accepted)
+@logs_signal(signals.group_accepted)
 def _group_accepted(*, stream: str, group: str, **kwargs: Any) -> None:
     logger.info("Consumer group %s/%s is no longer halted.", stream, group)
 
 
-@line(signals.cursor_repaired)
+@logs_signal(signals.cursor_repaired)
 def _cursor_repaired(*, stream: str, group: str, claimed: int, committed: int, **kwargs: Any) -> None:
     logger.warning(
         "Repaired the cursor of %s/%s to match the stream: claimed up to %d, committed up to %d.",
@@ -73,19 +73,19 @@ def _cursor_repaired(*, stream: str, group: str, claimed: int, committed: int, *
     )
 
 
-@line(signals.range_handled)
+@logs_signal(signals.range_handled)
 def _range_handled(*, stream: str, group: str, entries: int, failed: int, seconds: float, **kwargs: Any) -> None:
     logger.debug("%s/%s: handled %d entries in %.3f s, %d failed.", stream, group, entries, seconds, failed)
 
 
-@line(signals.range_lost)
+@logs_signal(signals.range_lost)
 def _range_lost(*, stream: str, group: str, low: int, high: int, **kwargs: Any) -> None:
     logger.warning(
         "%s/%s: lost the lease on entries %d-%d; this worker did not commit them.", stream, group, low + 1, high
     )
 
 
-@line(signals.range_reclaimed)
+@logs_signal(signals.range_reclaimed)
 def _range_reclaimed(*, stream: str, group: str, low: int, high: int, reclaims: int, **kwargs: Any) -> None:
     logger.warning(
         "%s/%s: reclaimed entries %d-%d (reclaim %d); the previous worker exited or missed its heartbeats.",
@@ -93,7 +93,7 @@ def _range_reclaimed(*, stream: str, group: str, low: int, high: int, reclaims: 
     )
 
 
-@line(signals.range_taken_apart)
+@logs_signal(signals.range_taken_apart)
 def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: int, **kwargs: Any) -> None:
     logger.error(
         "%s/%s: workers crashed repeatedly on entries %d-%d; retrying these %d entries one at a time.",
@@ -101,7 +101,7 @@ def _range_taken_apart(*, stream: str, group: str, low: int, high: int, count: i
     )
 
 
-@line(signals.entry_failed)
+@logs_signal(signals.entry_failed)
 def _entry_failed(*, stream: str, group: str, position: int, exception: str, delay: float, **kwargs: Any) -> None:
     logger.warning(
         "%s/%s: entry %d failed with %s. Next attempt in %.1f s.",
@@ -114,7 +114,7 @@ def _entry_failed(*, stream: str, group: str, position: int, exception: str, del
     )
 
 
-@line(signals.entry_dead_lettered)
+@logs_signal(signals.entry_dead_lettered)
 def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: str, **kwargs: Any) -> None:
     with sentry.reported_once(kwargs.get("exc_info"), {"stream": stream, "group": group, "position": position}):
         logger.error(
@@ -127,17 +127,17 @@ def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: s
         )
 
 
-@line(signals.entries_redriven)
+@logs_signal(signals.entries_redriven)
 def _entries_redriven(*, count: int, by: str, **kwargs: Any) -> None:
     logger.info("%d dead-lettered stream entries were redriven by %s.", count, by or "code")
 
 
-@line(signals.entries_discarded)
+@logs_signal(signals.entries_discarded)
 def _entries_discarded(*, count: int, by: str, **kwargs: Any) -> None:
     logger.info("%d failed stream entries were discarded by %s.", count, by or "code")
 
 
-@line(signals.route_broken)
+@logs_signal(signals.route_broken)
 def _route_broken(*, handler: str, position: int, exception: BaseException, **kwargs: Any) -> None:
     logger.error(
         "The route_to function of %s failed; entry %d goes to the queue @unrouted.",
@@ -147,6 +147,6 @@ def _route_broken(*, handler: str, position: int, exception: BaseException, **kw
     )
 
 
-@line(signals.key_broken)
+@logs_signal(signals.key_broken)
 def _key_broken(*, handler: str, position: int, exception: BaseException, **kwargs: Any) -> None:
     logger.error("The key function of %s failed for entry %d.", handler, position, exc_info=exception)

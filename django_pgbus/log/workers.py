@@ -6,7 +6,7 @@ import logging
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import error_label, line, logger
+from django_pgbus.log.records import error_label, logger, logs_signal
 
 # Readable names for the signal argument `part`, which identifies a worker's thread. They are used only in the message
 # text: the record's `part` field keeps the original value.
@@ -23,23 +23,23 @@ def _part_label(part: str) -> str:
     return PART_LABELS.get(name, name) + separator + rest
 
 
-@line(signals.scrape_failed)
+@logs_signal(signals.scrape_failed)
 def _scrape_failed(*, section: str, exception: BaseException, **kwargs: Any) -> None:
     logger.warning("Could not collect metrics (%s): %s.", section or "the whole scrape", error_label(exception))
 
 
-@line(signals.database_lost)
+@logs_signal(signals.database_lost)
 def _database_lost(*, part: str, exception: BaseException, **kwargs: Any) -> None:
     reason = next(iter(str(exception).strip().splitlines()), type(exception).__name__)
     logger.warning("Database connection lost in the %s (%s); reconnecting.", _part_label(part), reason)
 
 
-@line(signals.database_back)
+@logs_signal(signals.database_back)
 def _database_back(*, part: str, seconds: float, **kwargs: Any) -> None:
     logger.info("Database connection restored after %.1f s; the %s reconnected last.", seconds, _part_label(part))
 
 
-@line(signals.listener_deaf)
+@logs_signal(signals.listener_deaf)
 def _listener_deaf(**kwargs: Any) -> None:
     logger.warning(
         "Not receiving notifications; polling only. If the database is behind a transaction pooler, set "
@@ -47,32 +47,32 @@ def _listener_deaf(**kwargs: Any) -> None:
     )
 
 
-@line(signals.listener_hears)
+@logs_signal(signals.listener_hears)
 def _listener_hears(**kwargs: Any) -> None:
     logger.info("Receiving notifications again.")
 
 
-@line(signals.elected)
+@logs_signal(signals.elected)
 def _elected(*, worker: Any, **kwargs: Any) -> None:
     logger.info("Worker %s was elected dispatcher and now runs the maintenance sweeps.", worker)
 
 
-@line(signals.sweep_done)
+@logs_signal(signals.sweep_done)
 def _sweep_done(*, name: str, count: int, **kwargs: Any) -> None:
     logger.debug("Maintenance sweep '%s' processed %d items.", name, count)
 
 
-@line(signals.sweep_failed)
+@logs_signal(signals.sweep_failed)
 def _sweep_failed(*, name: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("Maintenance sweep '%s' failed.", name, exc_info=exception)
 
 
-@line(signals.loop_failed)
+@logs_signal(signals.loop_failed)
 def _loop_failed(*, part: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("Unexpected error in the %s; continuing.", _part_label(part), exc_info=exception)
 
 
-@line(signals.worker_started)
+@logs_signal(signals.worker_started)
 def _worker_started(
     *, name: str, version: str, database: str, queues: str, streams: str, threads: str, processes: int, **kwargs: Any
 ) -> None:
@@ -82,22 +82,22 @@ def _worker_started(
     )
 
 
-@line(signals.process_started)
+@logs_signal(signals.process_started)
 def _process_started(*, name: str, worker: Any, pid: int, **kwargs: Any) -> None:
     logger.info("Process %s started (pid %d, %s).", name, pid, worker)
 
 
-@line(signals.process_not_started)
+@logs_signal(signals.process_not_started)
 def _process_not_started(*, name: str, exception: BaseException, restart: float, **kwargs: Any) -> None:
     logger.error("Process %s could not be started (%s); retrying in %.1f s.", name, exception, restart)
 
 
-@line(signals.process_recycled)
+@logs_signal(signals.process_recycled)
 def _process_recycled(*, reason: str, **kwargs: Any) -> None:
     logger.info("Recycling this process: %s.", reason)
 
 
-@line(signals.process_ended)
+@logs_signal(signals.process_ended)
 def _process_ended(
     *, name: str, pid: int, code: int, ending: str, held: int, restart: float | None, **kwargs: Any
 ) -> None:
@@ -108,7 +108,7 @@ def _process_ended(
     logger.log(level, "Process %s (pid %d) %s with exit code %d%s.%s", name, pid, outcome, code, unfinished, restarting)
 
 
-@line(signals.repair_failed)
+@logs_signal(signals.repair_failed)
 def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, **kwargs: Any) -> None:
     reason = str(exception or "the supervisor ran out of time").strip()
     logger.error(
@@ -119,12 +119,12 @@ def _repair_failed(*, worker: Any, count: int, exception: BaseException | None, 
     )
 
 
-@line(signals.stop_demanded)
+@logs_signal(signals.stop_demanded)
 def _stop_demanded(*, level: Any, grace: float, **kwargs: Any) -> None:
     logger.info("Stopping (%s); running jobs have %.0f s to finish.", level.name.lower(), grace)
 
 
-@line(signals.worker_stalled)
+@logs_signal(signals.worker_stalled)
 def _worker_stalled(*, name: str, pid: int, seconds: float, running: Any, stacks: str, **kwargs: Any) -> None:
     logger.error(
         "Process %s (pid %d) has sent no heartbeat for %.0f s; running jobs: %s.\n%s",
@@ -136,7 +136,7 @@ def _worker_stalled(*, name: str, pid: int, seconds: float, running: Any, stacks
     )
 
 
-@line(signals.process_timed_out)
+@logs_signal(signals.process_timed_out)
 def _process_timed_out(*, name: str, pid: int, job: int | None, seconds: float, stacks: str, **kwargs: Any) -> None:
     run = "a stream handler" if job is None else f"job {job}"
     logger.error(
@@ -144,17 +144,17 @@ def _process_timed_out(*, name: str, pid: int, job: int | None, seconds: float, 
     )
 
 
-@line(signals.worker_resumed)
+@logs_signal(signals.worker_resumed)
 def _worker_resumed(*, name: str, pid: int, seconds: float, **kwargs: Any) -> None:
     logger.warning("Process %s (pid %d) is responding again after %.0f s.", name, pid, seconds)
 
 
-@line(signals.migrations_unapplied)
+@logs_signal(signals.migrations_unapplied)
 def _migrations_unapplied(*, missing: Any, database: str, **kwargs: Any) -> None:
     names = ", ".join(map(str, missing))
     logger.warning("Starting although database %s has unapplied migrations of other apps: %s.", database, names)
 
 
-@line(signals.migrations_awaited)
+@logs_signal(signals.migrations_awaited)
 def _migrations_awaited(*, missing: Any, database: str, **kwargs: Any) -> None:
     logger.warning("Waiting for migrations on database %s: %s.", database, ", ".join(map(str, missing)))

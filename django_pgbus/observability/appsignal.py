@@ -27,9 +27,9 @@ from django_pgbus.worker.stats import Health
 NAME: Final = "pgbus"  # names both the AppSignal probe and the leader election
 # How long a process stays elected as the sender of the metrics. The probe renews the election once a minute, so another
 # process takes over after two missed runs.
-TERM: Final = "150 seconds"
+LEADER_TERM: Final = "150 seconds"
 FINISHED: Final = {"succeeded", "failed", "dead"}
-WORKING: Final = {Health.BEATING.value, Health.DEAF.value}
+ACTIVE_HEALTH_VALUES: Final = {Health.BEATING.value, Health.DEAF.value}
 
 SUMS: Final = {
     "pgbus_total_depth": queues.DEPTH,
@@ -42,7 +42,7 @@ Tags = dict[str, str | int | float | bool]
 Gauge = tuple[str, float, Tags]
 Values = Sequence[tuple[tuple[str, ...], float]]
 Gauges = Mapping[Metric, Values]
-Counted = Mapping[tuple[Metric, tuple[str, ...]], float]
+CounterValues = Mapping[tuple[Metric, tuple[str, ...]], float]
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ class State:
     """State kept between probe runs: this process's election id and, if elected, the last counter values."""
 
     id: uuid.UUID = field(default_factory=uuid.uuid4)
-    counted: Counted | None = None
+    counted: CounterValues | None = None
     at: float = 0.0
     # The counter metrics for which an earlier probe run read every series (combination of labels), even if there were none.
     # A series that appears later must be new, so its whole value is sent as an increase.
@@ -75,7 +75,7 @@ def probe(state: State | None) -> State:
 
 def _elected(id: uuid.UUID) -> bool:
     with transaction.atomic(using=database()):
-        return sql.RUN_FOR_OFFICE.row(office=NAME, worker=id, term=TERM) is not None
+        return sql.ACQUIRE_LEADERSHIP.row(office=NAME, worker=id, term=LEADER_TERM) is not None
 
 
 def _send(families: Sequence[Family], state: State) -> State:
@@ -89,7 +89,7 @@ def _send(families: Sequence[Family], state: State) -> State:
         (metric, labels): value for metric, found in of_kind[MetricKind.COUNTER].items() for labels, value in found
     }
     no_series_omitted = not any(value for _, value in gauges[LEFT_OUT])
-    rises = _rises(counted, before or {}, state.complete if no_series_omitted else frozenset())
+    rises = _increases(counted, before or {}, state.complete if no_series_omitted else frozenset())
     for metric, samples in gauges.items():
         for labels, value in samples:
             set_gauge(metric.name, value, _tags(metric, labels))
@@ -105,7 +105,7 @@ def _send(families: Sequence[Family], state: State) -> State:
     return State(state.id, {**(before or {}), **counted}, now, complete)
 
 
-def _rises(counted: Counted, before: Counted, complete: frozenset[Metric]) -> Counted:
+def _increases(counted: CounterValues, before: CounterValues, complete: frozenset[Metric]) -> CounterValues:
     """
     Return the increase of each counter series since the previous probe run.
 
@@ -134,7 +134,7 @@ def _sums(gauges: Gauges) -> Iterator[Gauge]:
         if metric in gauges:
             yield name, sum(value for _, value in gauges[metric]), {}
     if workers.WORKERS in gauges:
-        working = sum(value for labels, value in gauges[workers.WORKERS] if labels[0] in WORKING)
+        working = sum(value for labels, value in gauges[workers.WORKERS] if labels[0] in ACTIVE_HEALTH_VALUES)
         yield "pgbus_active_processes", working, {}
 
 

@@ -26,9 +26,9 @@ from django_pgbus.tasks.redaction.secret_keys import masked_key
 from django_pgbus.uniqueness.stats import LockStats
 
 if TYPE_CHECKING:
-    from django_pgbus.tasks.stats import Job, JobDetails
+    from django_pgbus.tasks.stats import JobDetails, ListedJob
 
-J = TypeVar("J", "Job", "JobDetails")
+J = TypeVar("J", "ListedJob", "JobDetails")
 
 # The models of all tables that can contain a job. They are listed by name and not imported, because a project's asgi.py
 # imports this module (through the MCP server) before Django is set up.
@@ -44,7 +44,7 @@ def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int,
     Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
     """
     bound = [(id, path, constraints.readable(text)) for id, path, text in jobs if text is not None]
-    tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.at_entrance}}
+    tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.needs_admission}}
     sensitive = {path: task for path, task in tasks.items() if task is not None and policy_of(task).sensitive}
     payloads = dict(_columns([id for id, path, _ in bound if path in sensitive], "id", "payload"))
     changed = {}

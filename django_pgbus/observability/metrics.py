@@ -36,12 +36,12 @@ LOWER_BOUNDS: Final = Metric(
     "Number of samples of the metric that reached the counting limit, so their true value may be higher.",
     ("metric",),
 )
-OF_THE_SCRAPE: Final = (BUILD_INFO, SECTION_UP, SECTION_SECONDS, LEFT_OUT, LOWER_BOUNDS)
+SCRAPE_METRICS: Final = (BUILD_INFO, SECTION_UP, SECTION_SECONDS, LEFT_OUT, LOWER_BOUNDS)
 
 
 def scrape() -> list[Family]:
     """Read and return all metrics. If the database is slow or unreachable, omit the affected metrics instead of raising."""
-    about = Readings(OF_THE_SCRAPE)
+    about = Readings(SCRAPE_METRICS)
     about.set(BUILD_INFO, 1, __version__)
     read: dict[str, list[Family]] = {}
     try:
@@ -59,7 +59,7 @@ def scrape() -> list[Family]:
 def declared() -> list[Family]:
     """Return all metric families without samples. Makes no queries."""
     return [
-        Family(metric) for metric in (*OF_THE_SCRAPE, *(metric for section in SECTIONS for metric in section.metrics))
+        Family(metric) for metric in (*SCRAPE_METRICS, *(metric for section in SECTIONS for metric in section.metrics))
     ]
 
 

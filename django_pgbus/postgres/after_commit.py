@@ -10,18 +10,18 @@ from django.db import transaction
 
 
 class CommitHook(Protocol):
-    """An object that collects work during a transaction and does it after the commit. `spoken` is True once it has run."""
+    """An object that collects work during a transaction and does it after the commit. `has_run` is True once it has run."""
 
-    spoken: bool
+    has_run: bool
 
-    def speak(self) -> None:
+    def run_after_commit(self) -> None:
         """Do the collected work. Django calls this after the commit."""
 
 
 H = TypeVar("H", bound=CommitHook)
 
 
-def hook_of(connection: Any, make: Callable[[], H]) -> H:
+def shared_hook(connection: Any, make: Callable[[], H]) -> H:
     """
     Return the transaction's hook of the kind that `make` creates, registering a new one if needed.
 
@@ -37,14 +37,14 @@ def hook_of(connection: Any, make: Callable[[], H]) -> H:
     registered = any(
         getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[index : index + 1]
     )
-    if hook is None or hook.spoken or not registered or not inside <= savepoints:
+    if hook is None or hook.has_run or not registered or not inside <= savepoints:
         hook = make()
         hooks[make] = (hook, savepoints, len(connection.run_on_commit))
-        transaction.on_commit(hook.speak, using=connection.alias, robust=True)
+        transaction.on_commit(hook.run_after_commit, using=connection.alias, robust=True)
     return hook
 
 
-def keep_hooks_apart(connection: Any, failed: Callable[[Exception], None]) -> None:
+def isolate_commit_hooks(connection: Any, failed: Callable[[Exception], None]) -> None:
     """
     Wrap the transaction's `on_commit` callbacks so that an exception in one does not skip the rest.
 

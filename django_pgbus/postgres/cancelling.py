@@ -12,8 +12,8 @@ from psycopg.pq import TransactionStatus
 
 CANCEL_TIMEOUT_SECONDS: Final = 2.0  # how long to wait for the server to accept a cancel request
 # Seconds between cancel requests. They are repeated because the server ignores one that arrives before the statement.
-CANCEL_AGAIN: Final = 0.2
-CANCEL_FOR: Final = 5.0  # seconds after which no more cancel requests are sent
+CANCEL_RETRY_SECONDS: Final = 0.2
+MAX_CANCEL_SECONDS: Final = 5.0  # seconds after which no more cancel requests are sent
 CLIENT_CHECK_MS: Final = 100
 
 # Make the server check during a statement whether the client is still connected. Comparing the pids skips sessions
@@ -36,17 +36,17 @@ def cancel(session: Any) -> None:
 
 
 def cancel_abandoned(session: Any) -> None:
-    """Cancel a statement whose caller was interrupted, and wait up to `CANCEL_FOR` for the server to end it."""
-    pgconn, deadline = session.pgconn, time.monotonic() + CANCEL_FOR
+    """Cancel a statement whose caller was interrupted, and wait up to `MAX_CANCEL_SECONDS` for the server to end it."""
+    pgconn, deadline = session.pgconn, time.monotonic() + MAX_CANCEL_SECONDS
     with contextlib.suppress(psycopg.Error):
         readable = select.poll()
         readable.register(pgconn.socket, select.POLLIN)
         pgconn.consume_input()
         while pgconn.is_busy() and time.monotonic() < deadline:
             cancel(session)
-            again = time.monotonic() + CANCEL_AGAIN
+            again = time.monotonic() + CANCEL_RETRY_SECONDS
             while pgconn.is_busy() and time.monotonic() < again:
-                readable.poll(CANCEL_AGAIN * 1000)
+                readable.poll(CANCEL_RETRY_SECONDS * 1000)
                 pgconn.consume_input()
 
 

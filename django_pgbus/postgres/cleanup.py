@@ -59,7 +59,7 @@ def depth(connection: Any) -> int:
 
 
 @contextlib.contextmanager
-def as_it_was(alias: str) -> Iterator[None]:
+def restore_connections(alias: str) -> Iterator[None]:
     """
     Clean up this thread's connections after a block of user code.
 
@@ -95,7 +95,7 @@ def _close(alias: str, outer: int) -> bool:
 
 
 @contextlib.contextmanager
-def guarded(alias: str) -> Iterator[None]:
+def savepoint_per_query(alias: str) -> Iterator[None]:
     """Run each query of the block in a separate savepoint, so that a failed query does not abort the transaction."""
     connection = connections[alias]
     busy = False

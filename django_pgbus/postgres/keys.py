@@ -12,7 +12,7 @@ _UNUSABLE: Final = re.compile("[\x00\ud800-\udfff]")
 _HASHED: Final = re.compile(r"sha256:[0-9a-f]{64}\Z")
 
 
-def why_unusable(key: object) -> str | None:
+def key_problem(key: object) -> str | None:
     """Return why a key is invalid, as the end of a sentence about the key, or None if it is valid."""
     if not isinstance(key, str):
         return f"must be a string, got {type(key).__name__}"

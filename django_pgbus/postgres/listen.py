@@ -19,11 +19,11 @@ import psycopg
 from django.db import connections
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.own_connection import SETTLED_IN, TCP_OPTIONS
+from django_pgbus.postgres.own_connection import BASE_SETTINGS, TCP_OPTIONS
 from django_pgbus.postgres.stall_detection import StallDetector
 
 CHANNEL: Final = "pgbus"
-SELF_TEST_WAIT: Final = 2.0
+SELF_TEST_SECONDS: Final = 2.0
 # How many times `_is_transaction_pooled` compares server pids. Once is not enough, because a busy pooler may give a
 # client the same server session twice by chance.
 POOLER_TEST_ROUNDS: Final = 5
@@ -51,7 +51,7 @@ class Listener:
         self._pooled = self._session.info.backend_pid != _backend(self._session)
         self._listens = False
         if not self._pooled:
-            self._session.execute(SETTLED_IN.sql.encode())
+            self._session.execute(BASE_SETTINGS.sql.encode())
             self._listen()
 
     def _connect(self) -> psycopg.Connection[Any]:
@@ -76,7 +76,7 @@ class Listener:
         if session is not None:
             session.close()
 
-    def hears_itself(self) -> tuple[bool, list[Any]]:
+    def self_test(self) -> tuple[bool, list[Any]]:
         """Send a test notification. Return whether it arrived, and the other notifications received in the meantime."""
         assert self._session is not None
         if not self._pooled:
@@ -91,7 +91,7 @@ class Listener:
         token = uuid.uuid4().hex
         sender.execute("SELECT pg_notify(%s::text, %s::text)", [CHANNEL, json.dumps(["test", token])])
         others: list[Any] = []
-        deadline = time.monotonic() + SELF_TEST_WAIT
+        deadline = time.monotonic() + SELF_TEST_SECONDS
         while (left := deadline - time.monotonic()) > 0:
             for message in self.wait(left):
                 if message == ["test", token]:

@@ -16,13 +16,13 @@ T = TypeVar("T")
 # A function that updates the given items in one transaction. Its second argument is the `lock_timeout` to set.
 Transition = Callable[[Sequence[Item], str | None], T]
 
-PATIENCE = "100ms"  # the `lock_timeout` when all items are updated in one transaction
-NO_PATIENCE = "1ms"  # the `lock_timeout` when that has timed out, and each item is retried separately
+BATCH_LOCK_TIMEOUT = "100ms"  # the `lock_timeout` when all items are updated in one transaction
+ITEM_LOCK_TIMEOUT = "1ms"  # the `lock_timeout` when that has timed out, and each item is retried separately
 
 
-def wait_at_most(patience: str | None) -> None:
+def set_lock_timeout(patience: str | None) -> None:
     """Set `lock_timeout` for the rest of this transaction. None leaves it unchanged. Locks: none."""
-    sql.WAIT_AT_MOST.tuples(patience=patience)
+    sql.SET_LOCK_TIMEOUT.tuples(patience=patience)
 
 
 def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Iterator[tuple[Sequence[Item], T | None]]:
@@ -32,12 +32,12 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
     Yield (items, result) after each transaction ends. A result of None means that another transaction holds a lock that
     the item needs, and that nothing was changed.
     """
-    done = _unless_blocked(items, transition, PATIENCE)
+    done = _unless_blocked(items, transition, BATCH_LOCK_TIMEOUT)
     if done is not None or len(items) == 1:
         yield items, done
         return
     for item in items:
-        yield [item], _unless_blocked([item], transition, NO_PATIENCE)
+        yield [item], _unless_blocked([item], transition, ITEM_LOCK_TIMEOUT)
 
 
 def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], patience: str) -> T | None:

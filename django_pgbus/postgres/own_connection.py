@@ -20,7 +20,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres.cursors import CursorCache
 from django_pgbus.postgres.pooler import pooler_wrapper
-from django_pgbus.postgres.stall_detection import PATIENCE, detect_stalls
+from django_pgbus.postgres.stall_detection import STALL_SECONDS, detect_stalls
 from django_pgbus.postgres.statement import Statement
 
 # TCP options that detect an unreachable server: after 25 seconds without traffic, or when sent data is not acknowledged
@@ -73,7 +73,7 @@ IN_INDEX_ORDER = SessionSettings(
 #   half a second.
 # - READ COMMITTED, which the statements are written for.
 # - TCP keepalives, so that the server soon releases the locks of an unreachable worker. Unix sockets ignore them.
-SETTLED_IN = SessionSettings(
+BASE_SETTINGS = SessionSettings(
     sql="""
     SELECT set_config('idle_session_timeout', '0', false),
            set_config('jit', 'off', false),
@@ -84,7 +84,7 @@ SETTLED_IN = SessionSettings(
            set_config('tcp_user_timeout', '10000', false)
     """
 )
-IMPATIENT = SessionSettings(
+STATEMENT_TIMEOUT = SessionSettings(
     sql="""
     SELECT set_config('statement_timeout', %(milliseconds)s::text, false),
            set_config('client_connection_check_interval', %(milliseconds)s::text, false)
@@ -93,7 +93,7 @@ IMPATIENT = SessionSettings(
 
 
 def own_connection(
-    purpose: str, *, connect_timeout: int = 5, patience: float = PATIENCE, **options: Any
+    purpose: str, *, connect_timeout: int = 5, patience: float = STALL_SECONDS, **options: Any
 ) -> BaseDatabaseWrapper:
     """
     Create an unopened, dedicated connection and make it this thread's connection for the pgbus alias.

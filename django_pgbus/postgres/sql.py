@@ -3,7 +3,7 @@
 from django_pgbus.postgres.statement import Statement
 
 # Set `lock_timeout` for the rest of this transaction. NULL leaves it unchanged.
-WAIT_AT_MOST = Statement(
+SET_LOCK_TIMEOUT = Statement(
     sql="""
     SELECT set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
     """

@@ -26,7 +26,7 @@ import psycopg
 
 from django_pgbus.postgres.statement import Statement
 
-PATIENCE: Final = 5.0
+STALL_SECONDS: Final = 5.0
 MAX_FAILED_CHECKS: Final = 3
 # The most that one poll of the socket adds to the measured waiting time. psycopg polls every 0.1 s, so a longer gap
 # means that this process was not running.
@@ -59,7 +59,7 @@ class NoAnswer(psycopg.OperationalError):
     """The connection was closed because a statement got no answer."""
 
 
-class _Server(Enum):
+class _SessionActivity(Enum):
     WORKING = auto()
     NOT_WORKING = auto()
     UNKNOWN = auto()
@@ -69,13 +69,13 @@ class StallDetector:
     """Applies stall detection to every statement of one database session, including COMMIT."""
 
     def __init__(
-        self, session: psycopg.Connection[Any], params: dict[str, Any] | None, patience: float = PATIENCE
+        self, session: psycopg.Connection[Any], params: dict[str, Any] | None, patience: float = STALL_SECONDS
     ) -> None:
         """`params` are the arguments for opening the second connection. If they are None, `patience` is a plain timeout."""
         self.silent_for = 0.0  # seconds that the current statement has waited for a response; other threads read it
         self._pgconn = session.pgconn
         self._params = params
-        self._patience = patience
+        self._stall_seconds = patience
         self._pid = session.info.backend_pid
         self._opened_at = time.monotonic()
         self._wait = session.wait
@@ -110,13 +110,13 @@ class StallDetector:
         self.silent_for = 0.0
         unconfirmed = 0
         while unconfirmed < MAX_FAILED_CHECKS:
-            yield from self._polls_for(self._patience)
+            yield from self._polls_for(self._stall_seconds)
             found = self._ask_server(terminate=False)
-            if found is _Server.NOT_WORKING:
-                yield from self._polls_for(self._patience * FINAL_WAIT_FRACTION)
-                if self._ask_server(terminate=True) is not _Server.WORKING:
+            if found is _SessionActivity.NOT_WORKING:
+                yield from self._polls_for(self._stall_seconds * FINAL_WAIT_FRACTION)
+                if self._ask_server(terminate=True) is not _SessionActivity.WORKING:
                     break
-            unconfirmed = unconfirmed + 1 if found is _Server.UNKNOWN else 0
+            unconfirmed = unconfirmed + 1 if found is _SessionActivity.UNKNOWN else 0
         raise NoAnswer(f"no answer for {self.silent_for:.0f} s, and no sign that the server is running the statement")
 
     def _polls_for(self, seconds: float) -> Generator[None]:
@@ -126,38 +126,38 @@ class StallDetector:
             yield
             self.silent_for += min(time.monotonic() - before, MAX_POLL_SECONDS)
 
-    def _ask_server(self, *, terminate: bool) -> _Server:
+    def _ask_server(self, *, terminate: bool) -> _SessionActivity:
         """
         Open a second connection and check whether the server is running the unanswered statement.
 
         If it is not and `terminate` is true, end the stalled server session to release its locks.
         """
         if self._params is None:
-            return _Server.NOT_WORKING
+            return _SessionActivity.NOT_WORKING
         params = dict(self._params)
         params.update(connect_timeout=CONNECT_TIMEOUT_SECONDS, prepare_threshold=None, autocommit=True)
         for django_only in ("context", "cursor_factory"):
             params.pop(django_only, None)
         try:
             with contextlib.closing(psycopg.connect(**params)) as probe:
-                StallDetector(probe, None, min(self._patience, CONNECT_TIMEOUT_SECONDS))
+                StallDetector(probe, None, min(self._stall_seconds, CONNECT_TIMEOUT_SECONDS))
                 session_filter = {
                     "probe_pid": probe.info.backend_pid,
                     "pid": self._pid,
                     "age": time.monotonic() - self._opened_at,
-                    "slow": self._patience / 2,
+                    "slow": self._stall_seconds / 2,
                 }
                 sessions = dict(probe.execute(FIND_SESSION.sql.encode(), session_filter).fetchall())
                 if any(sessions.values()):
-                    return _Server.WORKING
+                    return _SessionActivity.WORKING
                 if terminate and self._pid in sessions:
                     probe.execute(END_SESSION.sql.encode(), {"pid": self._pid})
         except psycopg.Error:
-            return _Server.UNKNOWN
-        return _Server.NOT_WORKING
+            return _SessionActivity.UNKNOWN
+        return _SessionActivity.NOT_WORKING
 
 
-def detect_stalls(connection: Any, patience: float = PATIENCE) -> None:
+def detect_stalls(connection: Any, patience: float = STALL_SECONDS) -> None:
     """Add a `StallDetector` to each session that a Django connection opens, and store it as `pgbus_answers`."""
     open_session = connection.get_new_connection
 

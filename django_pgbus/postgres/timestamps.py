@@ -13,7 +13,7 @@ from typing import Final
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def moment(microseconds: int) -> datetime:
+def from_microseconds(microseconds: int) -> datetime:
     """Return the UTC datetime for a number of microseconds since 1970."""
     # Exact for the next two centuries, and twice as fast as adding a timedelta to the epoch.
     return datetime.fromtimestamp(microseconds / 1e6, UTC)

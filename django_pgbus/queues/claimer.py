@@ -23,7 +23,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.postgres.arrays import numbers, texts
-from django_pgbus.postgres.timestamps import moment
+from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 
@@ -76,7 +76,7 @@ class Floor:
 
 
 @dataclass(slots=True)
-class Polled:
+class PollResult:
     """The result of one poll of the database: where jobs are ready, what is paused, and which leases have expired."""
 
     levels: dict[Level, bool]  # for each known (queue, priority, suspect flag): whether the queue is paused
@@ -90,7 +90,7 @@ class Polled:
     new_server: bool = False
 
 
-class Line:
+class Claimer:
     """Claims and polls for one worker process, and remembers where in each queue to start scanning. Not thread-safe."""
 
     def __init__(self) -> None:
@@ -158,7 +158,7 @@ class Line:
             # The arguments are positional because keywords cost a microsecond per job.
             claimed.append(
                 Delivery(
-                    position, id, level, delivery, attempts, task, backend, payload, errors, moment(at), began,
+                    position, id, level, delivery, attempts, task, backend, payload, errors, from_microseconds(at), began,
                     claimed_at, lease, constraints, batch, event, topic, server, began - waited, suspect,
                 )
             )  # fmt: skip
@@ -175,7 +175,7 @@ class Line:
             self.floors[level].rise(began, float("inf"))
         return claimed
 
-    def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> Polled:
+    def poll(self, levels: Sequence[Level], queues: Sequence[str], lease: float) -> PollResult:
         """
         Read the queues and priorities in use, the paused queues and the next due times, in one statement.
 
@@ -203,7 +203,7 @@ class Line:
         )
         if self._is_new_server(rows):
             self.forget()
-            return Polled({}, set(), {}, [], set(), new_server=True)
+            return PollResult({}, set(), {}, [], set(), new_server=True)
         polled = self._read(rows, rescanned, reached, save_checkpoint=save_checkpoint)
         if is_rescan:
             polled.looked = True
@@ -213,7 +213,7 @@ class Line:
             self._next_rescan = time.monotonic() + max(0.95, 20 * took) * random.uniform(0.95, 1.05)  # noqa: S311
         return polled
 
-    def look_soon(self) -> None:
+    def rescan_soon(self) -> None:
         """Make the next poll search all of this worker's queues for ready jobs and expired leases."""
         self._next_rescan = 0.0
 
@@ -231,9 +231,9 @@ class Line:
 
     def _read(
         self, rows: list[Any], rescanned: list[Level], reached: dict[Level, int], *, save_checkpoint: bool
-    ) -> Polled:
+    ) -> PollResult:
         """Build the poll result from the rows of `sql.POLL`, and update the positions at which later scans start."""
-        polled = Polled({}, set(), {}, [], set())
+        polled = PollResult({}, set(), {}, [], set())
         below: dict[Level, list[tuple[int, int, int]]] = {level: [] for level in rescanned}
         still_leased: dict[int, Level] = {}
         xmin, xid, last_position = 0, None, self._last_position

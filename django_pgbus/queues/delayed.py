@@ -10,7 +10,7 @@ from django_pgbus.queues import queue as queue_operations
 from django_pgbus.queues import sql, wake
 from django_pgbus.queues.message import Level
 
-BATCH: Final = 1000  # the most due jobs that one statement moves to the messages table
+MAX_JOBS_PER_MOVE: Final = 1000  # the most due jobs that one statement moves to the messages table
 
 
 def send(
@@ -39,7 +39,7 @@ def send(
     return [(row.id, row.enqueued_at) for row in rows]
 
 
-def move_due(queues: Sequence[str], limit: int = BATCH) -> list[tuple[str, int, bool, int]]:
+def move_due(queues: Sequence[str], limit: int = MAX_JOBS_PER_MOVE) -> list[tuple[str, int, bool, int]]:
     """
     Make the due jobs of these queues ready, and return (queue, priority, suspect, position) for each.
 

@@ -15,7 +15,7 @@ from django_pgbus.queues.message import Delivery, token_arrays
 on_renewed: list[Callable[[Sequence[Delivery]], None]] = []
 
 
-class Held:
+class HeldDeliveries:
     """The jobs that this process has claimed and whose outcome it has not stored yet. Thread-safe."""
 
     def __init__(self) -> None:
@@ -64,14 +64,14 @@ class Held:
 
 
 @dataclass(slots=True)
-class Beat:
+class RenewalResult:
     """The claimed jobs that a heartbeat found to have lost their lease, or to have a new discard request."""
 
     superseded: list[Delivery] = field(default_factory=list)
     discarded: list[Delivery] = field(default_factory=list)
 
 
-def renew(held: Held, lease: float) -> Beat:
+def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     """
     Renew all leases of this process, and return the jobs that lost their lease or have a discard request.
 
@@ -81,7 +81,7 @@ def renew(held: Held, lease: float) -> Beat:
 
     Locks: messages.
     """
-    beat = Beat()
+    beat = RenewalResult()
     deliveries = held.all()
     if not deliveries:
         return beat

@@ -1,9 +1,9 @@
 """
 Read-only queue statistics for the admin, the metrics and the MCP server.
 
-Counting is bounded, so no query here scans a million rows. A count is exact up to `LIMIT` rows per queue or, for ready
+Counting is bounded, so no query here scans a million rows. A count is exact up to `MAX_COUNT` rows per queue or, for ready
 jobs, per level (a combination of queue, priority and suspect flag). With more than ten queues or levels, the cap is an
-equal share of `BUDGET` instead. A count that reaches its cap has `more` set.
+equal share of `ROW_BUDGET` instead. A count that reaches its cap has `more` set.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from typing import Any, Final
 
 from django_pgbus.queues import stats_sql
 
-LIMIT: Final = 10_000
-BUDGET: Final = 100_000
-MOST_QUEUES: Final = 1_000
-# The rows that `delays()` reads over all queues. This is less than `BUDGET` because the `reason` column is not indexed.
-DELAYS_BUDGET: Final = 20_000
+MAX_COUNT: Final = 10_000
+ROW_BUDGET: Final = 100_000
+MAX_QUEUES: Final = 1_000
+# The rows that `delays()` reads over all queues. This is less than `ROW_BUDGET` because the `reason` column is not indexed.
+DELAYS_ROW_BUDGET: Final = 20_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class Delays:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Totals:
+class QueueTotals:
     """The sums over all queues. `oldest_ready` ignores paused queues, where jobs are expected to wait."""
 
     ready: Count
@@ -80,7 +80,7 @@ class Totals:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Pause:
+class QueuePause:
     """When a queue was paused, and by whom."""
 
     at: datetime
@@ -92,19 +92,19 @@ class Pauses:
     """The paused queues, with the database's time of the query."""
 
     now: datetime
-    queues: Mapping[str, Pause]
+    queues: Mapping[str, QueuePause]
 
 
 def queues() -> list[QueueStats]:
     """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
-    return [_queue_stats(row) for row in stats_sql.QUEUES.rows(limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
+    return [_queue_stats(row) for row in stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)]
 
 
-def totals(of: Iterable[QueueStats]) -> Totals:
+def totals(of: Iterable[QueueStats]) -> QueueTotals:
     """Return the sums over queues."""
     zero = Count(0)
     of = list(of)
-    return Totals(
+    return QueueTotals(
         ready=sum((queue.ready for queue in of), zero),
         running=sum((queue.running for queue in of), zero),
         delayed=sum((queue.delayed for queue in of), zero),
@@ -118,44 +118,46 @@ def totals(of: Iterable[QueueStats]) -> Totals:
 
 def delays() -> dict[str, Delays]:
     """Return the due and retrying counts for each queue that has delayed jobs."""
-    rows = stats_sql.DELAYS.rows(limit=LIMIT, budget=DELAYS_BUDGET, most=MOST_QUEUES)
+    rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
     return {
         row.queue: Delays(due=_count(row.due, row.of_queue), retrying=Count(row.retrying, row.number > row.of_queue))
         for row in rows
     }
 
 
-def names(most: int = MOST_QUEUES) -> list[str]:
+def names(most: int = MAX_QUEUES) -> list[str]:
     """Return the sorted names of all known queues, at most `most` of them."""
     return [row.queue for row in stats_sql.NAMES.rows(most=most)]
 
 
 def pauses() -> Pauses:
     """Return the queues that are currently paused."""
-    rows = stats_sql.PAUSES.rows(most=MOST_QUEUES)
-    paused = {row.queue: Pause(at=row.paused_at, by=row.paused_by) for row in rows if row.queue is not None}
+    rows = stats_sql.PAUSES.rows(most=MAX_QUEUES)
+    paused = {row.queue: QueuePause(at=row.paused_at, by=row.paused_by) for row in rows if row.queue is not None}
     return Pauses(now=rows[0].now, queues=paused)
 
 
-def died(seconds: float, limit: int = LIMIT) -> Count:
+def recent_dead_letters(seconds: float, limit: int = MAX_COUNT) -> Count:
     """Count the dead letters that were created in the last `seconds` seconds and still exist."""
-    return _count(stats_sql.DIED.row(seconds=seconds, limit=limit).number, limit)
+    return _count(stats_sql.RECENT_DEAD_LETTERS.row(seconds=seconds, limit=limit).number, limit)
 
 
 def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # noqa: FBT001
     """Count the ready jobs in a queue that workers will claim before the job at `position`."""
-    row = stats_sql.AHEAD.row(queue=queue, priority=priority, suspect=suspect, position=position, limit=LIMIT)
+    row = stats_sql.AHEAD.row(queue=queue, priority=priority, suspect=suspect, position=position, limit=MAX_COUNT)
     return _count(row.number)
 
 
 def running_ids() -> list[int]:
-    """Return the ids of up to `LIMIT` leased jobs. Only the first jobs of each queue and priority are searched."""
-    return [row.id for row in stats_sql.RUNNING.rows(limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
+    """Return the ids of up to `MAX_COUNT` leased jobs. Only the first jobs of each queue and priority are searched."""
+    return [row.id for row in stats_sql.RUNNING.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)]
 
 
 def soonest_ids(reason: str) -> list[int]:
     """Return the ids of jobs delayed for `reason`. Only the jobs that are due first in each queue are searched."""
-    return [row.id for row in stats_sql.SOONEST.rows(reason=reason, limit=LIMIT, budget=BUDGET, most=MOST_QUEUES)]
+    return [
+        row.id for row in stats_sql.SOONEST.rows(reason=reason, limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
+    ]
 
 
 def _queue_stats(row: Any) -> QueueStats:
@@ -172,6 +174,6 @@ def _queue_stats(row: Any) -> QueueStats:
     )
 
 
-def _count(number: int, most: int = LIMIT, *, more: bool = False) -> Count:
+def _count(number: int, most: int = MAX_COUNT, *, more: bool = False) -> Count:
     """Build a Count from a query that read up to `most` + 1 rows. The extra row shows that there are more."""
     return Count(min(number, most), True) if more or number > most else Count(number)

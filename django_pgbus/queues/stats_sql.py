@@ -424,7 +424,7 @@ DELAYS = Statement(
     """
 )
 
-DIED = Statement(
+RECENT_DEAD_LETTERS = Statement(
     sql="""
     SELECT count(*) AS number
     FROM (

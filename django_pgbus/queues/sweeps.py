@@ -8,7 +8,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues import delayed, sql, wake
 from django_pgbus.queues.message import Level
 
-BATCH: Final = 1000  # the most rows that one call of a sweep moves or deletes
+MAX_ROWS_PER_SWEEP: Final = 1000  # the most rows that one call of a sweep moves or deletes
 
 
 def find_levels() -> int:
@@ -23,36 +23,36 @@ def find_levels() -> int:
     return wake.write_levels({Level(row.queue, row.priority, row.suspect) for row in sql.FIND_LEVELS.rows()})
 
 
-def move_forgotten() -> int:
+def move_overdue() -> int:
     """Make due jobs ready, including those in queues without a worker. Return the count. Locks: delayed (skipping)."""
     queues = [row.queue for row in sql.FIND_DELAYED_QUEUES.rows()]
-    moved = delayed.move_due(queues, BATCH)
+    moved = delayed.move_due(queues, MAX_ROWS_PER_SWEEP)
     wake.wake_for(moved)
     return len(moved)
 
 
-def forget_levels() -> int:
+def delete_unused_levels() -> int:
     """
     Delete the `pgbus_levels` rows of queues and priorities that are empty and unused for a day, and return the count.
 
     Locks: levels (skipping).
     """
-    return sql.FORGET_LEVELS.count(limit=BATCH)
+    return sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
 
 
 def purge_archive() -> int:
     """
-    Delete up to `BATCH` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
+    Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
     Locks: archive (skipping).
     """
-    return sql.PURGE_ARCHIVE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=BATCH)
+    return sql.PURGE_ARCHIVE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS_PER_SWEEP)
 
 
 def purge_dead_letters() -> int:
     """
-    Delete up to `BATCH` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
+    Delete up to `MAX_ROWS_PER_SWEEP` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
 
     Locks: dead_letters (skipping).
     """
-    return sql.PURGE_DEAD_LETTERS.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=BATCH)
+    return sql.PURGE_DEAD_LETTERS.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_ROWS_PER_SWEEP)

@@ -18,19 +18,19 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.after_commit import hook_of
+from django_pgbus.postgres.after_commit import shared_hook
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Level
 
 # A process sends at most one NOTIFY per queue and priority in this interval. A notified worker keeps polling for a
 # little longer than this, to find the jobs whose notification was suppressed.
-COALESCE: Final = 0.050  # seconds
+COALESCE_SECONDS: Final = 0.050  # seconds
 # The minimum time between two writes, by one process, of the `pgbus_levels` row that tells workers that a queue and
 # priority are in use.
 LEVEL_CACHE_SECONDS: Final = 60.0
 
 
-class _Sent:
+class _RecentlySent:
     """The NOTIFYs and `pgbus_levels` writes that this process made recently. It only avoids repeats: clearing it is safe."""
 
     def __init__(self) -> None:
@@ -41,7 +41,7 @@ class _Sent:
 
     def should_wake(self, key: tuple[str | int, ...], now: float) -> bool:
         with self.lock:
-            if now - self.notified_at.get(key, -1.0) < COALESCE:
+            if now - self.notified_at.get(key, -1.0) < COALESCE_SECONDS:
                 return False
             if len(self.notified_at) > 10_000:
                 self.notified_at.clear()
@@ -61,10 +61,10 @@ class _Sent:
         self.registered_at.update((level, now) for level in levels)
 
 
-_sent = _Sent()
+_sent = _RecentlySent()
 
 
-def forget_announced() -> None:
+def clear_level_cache() -> None:
     """
     Forget which `pgbus_levels` rows this process has written, so that it writes them again when it next needs them.
 
@@ -74,38 +74,38 @@ def forget_announced() -> None:
 
 
 def should_wake(key: tuple[str | int, ...], now: float) -> bool:
-    """Return True, and record the time, unless this process has notified for this key in the last `COALESCE` seconds."""
+    """Return True, and record the time, unless this process has notified for this key within `COALESCE_SECONDS`."""
     return _sent.should_wake(key, now)
 
 
 class _NotifyWorkersHook:
     """A commit hook that collects where one transaction added jobs and when they are due, and then notifies workers."""
 
-    __slots__ = ("began", "levels", "soonest", "spoken")
+    __slots__ = ("began", "has_run", "levels", "soonest")
 
     def __init__(self) -> None:
-        self.spoken = False
+        self.has_run = False
         self.began = time.monotonic()
         self.levels: dict[Level, int] = {}
         # The monotonic time at which each queue's earliest new delayed job is due. A delay in seconds would be out of
         # date by the end of a long transaction.
         self.soonest: dict[str, float] = {}
 
-    def speak(self) -> None:
+    def run_after_commit(self) -> None:
         """
         Record the queues and priorities in `pgbus_levels`, and notify workers.
 
         This is a named method, not `__call__`, because Django logs a failing hook by its name.
         """
-        self.spoken = True
+        self.has_run = True
         now = time.monotonic()
         due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
-        _register_and_notify(self.levels, due_in, coalesced=now - self.began < COALESCE)
+        _register_and_notify(self.levels, due_in, coalesced=now - self.began < COALESCE_SECONDS)
 
 
 def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
     now = time.monotonic()
-    announce(levels)
+    register_levels(levels)
     notifications: list[list[Any]] = [
         ["ready", *level, position]
         for level, position in levels.items()
@@ -113,7 +113,7 @@ def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, 
     ]
     notifications += [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
     if notify(notifications):
-        announce(levels)
+        register_levels(levels)
 
 
 def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) -> None:
@@ -133,7 +133,7 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
             except Exception as error:
                 signals.wake_failed.send_robust(sender=None, exception=error)
         return
-    hook = hook_of(connection, _NotifyWorkersHook)
+    hook = shared_hook(connection, _NotifyWorkersHook)
     for level, position in levels.items():
         known = hook.levels.get(level, 0)
         hook.levels[level] = min(position, known) if position and known else position or known
@@ -142,7 +142,7 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
         hook.soonest[queue] = min(at, hook.soonest.get(queue, at))
 
 
-def announce(levels: Iterable[Level]) -> None:
+def register_levels(levels: Iterable[Level]) -> None:
     """Record queues and priorities in `pgbus_levels` so that workers claim from them. Skip those recorded recently."""
     now = time.monotonic()
     if new := _sent.not_registered(levels, now):
@@ -174,7 +174,7 @@ def notify(notifications: list[list[Any]]) -> bool:
     server = rows[0][-1]
     before, _sent.server = _sent.server, server
     if is_new := before not in {None, server}:
-        forget_announced()
+        clear_level_cache()
     return is_new
 
 
@@ -184,9 +184,9 @@ def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
     for queue, priority, suspect, position in rows:
         level = Level(queue, priority, suspect)
         lowest[level] = min(position, lowest.get(level, position))
-    announce(lowest)
+    register_levels(lowest)
     if notify([["ready", *level, position] for level, position in lowest.items()]):
-        announce(lowest)
+        register_levels(lowest)
 
 
 def wakes_for_delay(seconds: float) -> bool:

@@ -23,7 +23,7 @@ from django.db import OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.lock_timeout import wait_at_most
+from django_pgbus.postgres.lock_timeout import set_lock_timeout
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
@@ -63,7 +63,7 @@ class CodeVersion:
                 continue
             try:
                 with transaction.atomic(using=database()):
-                    wait_at_most(lock_timeout)
+                    set_lock_timeout(lock_timeout)
                     self._write(definition, may_roll_back=may_roll_back)
             except Exception as error:
                 if is_connection_loss(error):
@@ -71,7 +71,7 @@ class CodeVersion:
                 if isinstance(error, OperationalError) and is_conflict(error):
                     complete = False
                 else:
-                    _announce_failure(definition, error)
+                    _report_failure(definition, error)
         return complete
 
     def _is_current(self, row: StoredSchedule, definition: Definition) -> bool:
@@ -104,7 +104,7 @@ class CodeVersion:
         return store.database_now() - row.removed_at > MAX_DEPLOY_GAP
 
 
-def _announce_failure(definition: Definition, error: Exception) -> None:
+def _report_failure(definition: Definition, error: Exception) -> None:
     failure = describe(error, scrub=lambda text: text.replace(definition.payload, "..."))
     signals.schedule_failed.send_robust(
         sender=None,

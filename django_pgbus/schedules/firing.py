@@ -23,9 +23,9 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
 from django_pgbus.postgres import arrays, is_conflict, is_connection_loss
-from django_pgbus.postgres.after_commit import keep_hooks_apart
-from django_pgbus.postgres.lock_timeout import NO_PATIENCE, PATIENCE, wait_at_most
-from django_pgbus.postgres.timestamps import microseconds, moment
+from django_pgbus.postgres.after_commit import isolate_commit_hooks
+from django_pgbus.postgres.lock_timeout import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
+from django_pgbus.postgres.timestamps import from_microseconds, microseconds
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.definition import Target
 from django_pgbus.schedules.missed import DueSlots, due_slots
@@ -87,7 +87,7 @@ class Firer:
     def next_due(self, after: datetime | None = None) -> tuple[datetime, datetime | None]:
         """Return the database's time, and when the next schedule is due. Locks: none."""
         row = sql.NEXT_DUE.row(after=after, version=self._version, excluded_tasks=self._excluded_tasks())
-        return moment(row.now), None if row.due_at is None else moment(row.due_at)
+        return from_microseconds(row.now), None if row.due_at is None else from_microseconds(row.due_at)
 
     def fire(self, now: datetime | None = None) -> Fired:
         """
@@ -106,10 +106,10 @@ class Firer:
                 return Fired()
             if not is_nested:
                 sql.LIMIT_IDLE_TIME.tuples(timeout=IDLE_TIMEOUT)
-                wait_at_most(PATIENCE)
-            batch = _Batch(moment(rows[0].now), limits_waits=not is_nested)
+                set_lock_timeout(BATCH_LOCK_TIMEOUT)
+            batch = _Batch(from_microseconds(rows[0].now), limits_waits=not is_nested)
             batch.fire([store.read_row(row) for row in rows])
-            keep_hooks_apart(connection, _announce_hook_failure)
+            isolate_commit_hooks(connection, _report_hook_failure)
         self._excluded_until |= dict.fromkeys(batch.unknown_tasks, time.monotonic() + EXCLUDE_TASK_SECONDS)
         batch.announce()
         return batch.fired
@@ -195,7 +195,7 @@ class _Batch:
                 raise
             if is_conflict(error) and self._limits_waits:
                 # Shorten the lock timeout for the rest of the batch: many schedules may be blocked by the same transaction.
-                wait_at_most(NO_PATIENCE)
+                set_lock_timeout(ITEM_LOCK_TIMEOUT)
             if len(group) > 1:
                 return [done for due in group for done in self._enqueue(task, [due])]
             stored = group[0].stored
@@ -292,5 +292,5 @@ def _last_line(traceback: str) -> str:
     return traceback.rstrip().rpartition("\n")[2]
 
 
-def _announce_hook_failure(error: Exception) -> None:
+def _report_hook_failure(error: Exception) -> None:
     signals.loop_failed.send_robust(sender=None, part="on_commit() hook of a scheduled job", exception=error)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, get_args
 
-from django_pgbus.postgres.timestamps import moment
+from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues.stats import Count
 from django_pgbus.schedules import stats_sql, store
 from django_pgbus.schedules.definition import Definition
@@ -90,11 +90,11 @@ def _read(row: Any) -> ScheduleStats:
         state=row.state,
         in_code=row.in_code,
         paused_by=row.paused_by,
-        next_slot=moment(row.next_slot) if fires else None,
+        next_slot=from_microseconds(row.next_slot) if fires else None,
         late_seconds=row.late_seconds if fires else 0.0,
-        last_slot=None if row.last_slot is None else moment(row.last_slot),
+        last_slot=None if row.last_slot is None else from_microseconds(row.last_slot),
         last_job_id=row.last_job_id,
         skips=read_skips(row.skips),
         error=row.error,
-        error_at=None if row.error_at is None else moment(row.error_at),
+        error_at=None if row.error_at is None else from_microseconds(row.error_at),
     )

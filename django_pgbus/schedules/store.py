@@ -11,8 +11,8 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import hook_of
-from django_pgbus.postgres.timestamps import moment
+from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition, Target
@@ -52,9 +52,9 @@ def read_row(row: Any) -> StoredSchedule:
         id=row.id,
         definition=definition_of(row),
         declared_by=None if row.declared_by is None else json.loads(row.declared_by),
-        removed_at=None if row.removed_at is None else moment(row.removed_at),
+        removed_at=None if row.removed_at is None else from_microseconds(row.removed_at),
         paused=row.paused,
-        next_slot=moment(row.next_slot),
+        next_slot=from_microseconds(row.next_slot),
         last_job_id=row.last_job_id,
         skips=row.skips,
         error=row.error,
@@ -76,7 +76,7 @@ def definition_of(row: Any) -> Definition:
 
 def database_now() -> datetime:
     """Return the time by the database's clock."""
-    return moment(sql.NOW.row().now)
+    return from_microseconds(sql.NOW.row().now)
 
 
 def find(names: Iterable[str]) -> dict[str, StoredSchedule]:
@@ -116,7 +116,7 @@ def update(
 
 def notify_workers() -> None:
     """Tell workers after the commit that a schedule may be due sooner than they expect. Call it inside atomic()."""
-    hook_of(connections[database()], _Notification)
+    shared_hook(connections[database()], _Notification)
 
 
 def _write(run: Callable[..., int], definition: Definition, declared_by: list[str] | None, next_slot: datetime) -> bool:
@@ -145,8 +145,8 @@ def _write(run: Callable[..., int], definition: Definition, declared_by: list[st
 class _Notification:
     """An on-commit hook that sends one NOTIFY per transaction, however many schedules it changed."""
 
-    spoken = False
+    has_run = False
 
-    def speak(self) -> None:
-        self.spoken = True
+    def run_after_commit(self) -> None:
+        self.has_run = True
         wake.notify([[NOTIFICATION]])

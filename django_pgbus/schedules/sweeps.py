@@ -7,7 +7,7 @@ from typing import Final
 
 from django_pgbus.schedules import sql
 
-BATCH: Final = 1000
+MAX_ROWS: Final = 1000
 # How long a schedule's row is kept after the last worker that declares it has stopped. It exceeds a month, so that
 # schedules declared only by a monthly `runworker --burst` are not deleted between its runs.
 REMOVED_RETENTION: Final = timedelta(days=35)
@@ -20,12 +20,12 @@ def mark_removed() -> int:
 
     Locks: schedules (skipping).
     """
-    return sql.MARK_REMOVED.count(limit=BATCH)
+    return sql.MARK_REMOVED.count(limit=MAX_ROWS)
 
 
 def purge_removed() -> int:
     """Delete schedules that were marked as removed long ago, and return how many. Locks: schedules (skipping)."""
-    return sql.PURGE_REMOVED.count(retention=REMOVED_RETENTION, limit=BATCH)
+    return sql.PURGE_REMOVED.count(retention=REMOVED_RETENTION, limit=MAX_ROWS)
 
 
 def purge_versions() -> int:
@@ -34,4 +34,4 @@ def purge_versions() -> int:
 
     Locks: schedule_versions (skipping).
     """
-    return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=BATCH)
+    return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=MAX_ROWS)

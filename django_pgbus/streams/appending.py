@@ -18,7 +18,7 @@ from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import logs, logs_sql, partitions, waking
 from django_pgbus.streams.log_statement import log_table
-from django_pgbus.streams.logs import Log
+from django_pgbus.streams.logs import StreamTable
 
 T = TypeVar("T")
 
@@ -32,7 +32,7 @@ CHECK_VIOLATION: Final = "23514"
 def append(stream: str, payload: str) -> int:
     """Append one JSON-encoded payload and return its position."""
 
-    def insert(log: Log) -> int:
+    def insert(log: StreamTable) -> int:
         position: int = logs_sql.APPEND.of(log.id).tuples(payload=payload)[0][0]
         log.headroom.record_position(position)
         return position
@@ -43,25 +43,25 @@ def append(stream: str, payload: str) -> int:
 def append_many(stream: str, payloads: Sequence[str]) -> int:
     """Append JSON-encoded payloads atomically, in one statement, and return how many were appended."""
 
-    def insert(log: Log) -> int:
+    def insert(log: StreamTable) -> int:
         rows = logs_sql.APPEND_MANY.of(log.id).tuples(payloads=texts(payloads))
         log.headroom.record_position(rows[-1][0])
         return len(rows)
 
-    def copy(log: Log) -> int:
+    def copy(log: StreamTable) -> int:
         _copy(log, payloads)
         return len(payloads)
 
     return _insert_with_retries(stream, len(payloads), insert if len(payloads) <= MAX_INSERT_ENTRIES else copy)
 
 
-def _insert_with_retries(stream: str, entries: int, insert: Callable[[Log], T]) -> T:
+def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTable], T]) -> T:
     """Call `insert`. If a partition is missing or the cached table id is stale, fix that and try again."""
     for attempt in range(1, MAX_ATTEMPTS + 1):
         log = logs.find(stream)
         if entries > log.partition_size:
-            partitions.make_room(log.id, log.partition_size, entries)
-        autocommit = partitions.is_alone()
+            partitions.create_for_append(log.id, log.partition_size, entries)
+        autocommit = partitions.in_autocommit()
         skip_savepoint = autocommit or log.headroom.is_enough(log.id, log.partition_size, entries)
         try:
             if skip_savepoint:
@@ -77,7 +77,7 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[Log], T]) 
                 if not can_retry:
                     raise logs.does_not_exist(stream) from error
             elif _is_missing_partition(error) and can_retry:
-                partitions.make_room(log.id, log.partition_size, entries)
+                partitions.create_for_append(log.id, log.partition_size, entries)
             else:
                 raise
         else:
@@ -96,7 +96,7 @@ def _is_missing_partition(error: DatabaseError) -> bool:
     return sqlstate(error) == CHECK_VIOLATION and diagnosis is not None and diagnosis.constraint_name is None
 
 
-def _copy(log: Log, payloads: Sequence[str]) -> None:
+def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
     """
     Append with COPY, which fires the table's BEFORE INSERT trigger just as INSERT does.
 

@@ -25,7 +25,7 @@ from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.stream import Stream, check_stream_name, mention
+from django_pgbus.streams.stream import Stream, check_stream_name, register_name
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import imported
@@ -169,7 +169,7 @@ def consume(
                 f"The group {name!r} of {stream_name!r} has two handlers, {other.path} and {path}. Give each handler a "
                 "different group name."
             )
-        mention(stream_name)
+        register_name(stream_name)
         consumers[stream_name, name] = consumer
         return func
 

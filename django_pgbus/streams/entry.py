@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from django_pgbus.postgres.timestamps import moment
+from django_pgbus.postgres.timestamps import from_microseconds
 
 
 class Entry:
@@ -30,7 +30,7 @@ class Entry:
     @property
     def appended_at(self) -> datetime:
         """Return the start time, in UTC, of the statement that appended this entry."""
-        return moment(self._at)
+        return from_microseconds(self._at)
 
     def __repr__(self) -> str:
         return f"<Entry {self.stream}/{self.position}, attempt {self.attempt}>"

@@ -16,7 +16,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import logs, logs_sql, partitions, retention_lock, sql
 from django_pgbus.streams.consumers import Consumer, Start, consumers
-from django_pgbus.streams.consuming.fence import FENCE
+from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import ensure
@@ -53,7 +53,7 @@ def _declare(consumer: Consumer) -> None:
         if is_new:
             retention_lock.keep_entries(stream)
             start = _start(stream, log.partition_size, consumer.start)
-            sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE)
+            sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE_VERSION)
             signals.group_created.send_robust(sender=None, stream=consumer.stream, group=consumer.group, position=start)
 
 
@@ -108,7 +108,7 @@ def probe(groups: Sequence[int], system: str) -> list[Any]:
     return sql.PROBE.rows(groups=list(groups), system=system)
 
 
-def why_refused(name: str, row: Any) -> str | None:
+def halt_reason(name: str, row: Any) -> str | None:
     """
     Return why workers must not consume the group `name` ("STREAM/GROUP"), or None if they may.
 
@@ -119,10 +119,10 @@ def why_refused(name: str, row: Any) -> str | None:
         f"Stop the group's workers and run `manage.py pgbus_doctor --repair-cursor {name}`. This accepts the "
         "stream in its current state and never moves the cursor."
     )
-    if row.fence != FENCE:
+    if row.fence != FENCE_VERSION:
         return (
             f"the cursor was written with another version of the gap detection rule (found {row.fence}, expected "
-            f"{FENCE}). {repair}"
+            f"{FENCE_VERSION}). {repair}"
         )
     if not row.same_epoch:
         return (
@@ -202,7 +202,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
                 return 0
             sql.DROP_LEASES.count(group=found.id, position=position)
             sql.DROP_KEYS.count(group=found.id)
-            sql.DROP_EXCEPTIONS.of(found.stream).count(group=found.id, position=position)
+            sql.DROP_RETRY_ENTRIES.of(found.stream).count(group=found.id, position=position)
             sql.DROP_ROUTED.count(group=found.id, position=position)
             sql.REWIND.count(group=found.id, position=position)
             return int(claimed - position)
@@ -244,9 +244,9 @@ def repair(stream: str, group: str) -> tuple[int, int]:
     """
     found = find(stream, group)
     rows = probe([found.id], str(sql.SESSION.row().system))
-    if rows and why_refused(f"{stream}/{group}", rows[0]) is None:
+    if rows and halt_reason(f"{stream}/{group}", rows[0]) is None:
         return int(rows[0].claimed), int(rows[0].committed)
-    ((claimed, committed),) = sql.REPAIR.tuples(group=found.id, fence=FENCE)
+    ((claimed, committed),) = sql.REPAIR.tuples(group=found.id, fence=FENCE_VERSION)
     signals.cursor_repaired.send_robust(sender=None, stream=stream, group=group, claimed=claimed, committed=committed)
     return claimed, committed
 

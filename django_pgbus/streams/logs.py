@@ -37,7 +37,7 @@ TIMESTAMP_CONSTRAINT: Final = "pgbus_appended_at_is_a_datetime"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Log:
+class StreamTable:
     """Identifies the table of a stream, and tracks how far its partitions reach beyond the last append."""
 
     id: int
@@ -46,14 +46,14 @@ class Log:
     headroom: Headroom = field(default_factory=Headroom, compare=False)
 
 
-# Maps (database alias, stream name) to the stream's `Log` and the time at which the cached value expires. Values expire
-# because a stream's row can be deleted while its table remains. An id is never reused for another stream.
-_known: dict[tuple[str, str], tuple[Log, float]] = {}
+# Maps (database alias, stream name) to the stream's `StreamTable` and the time at which the cached value expires. Values
+# expire because a stream's row can be deleted while its table remains. An id is never reused for another stream.
+_known: dict[tuple[str, str], tuple[StreamTable, float]] = {}
 
 
-def find(name: str) -> Log:
+def find(name: str) -> StreamTable:
     """
-    Return the `Log` that identifies a stream's table, or raise StreamDoesNotExist.
+    Return the `StreamTable` that identifies a stream's table, or raise StreamDoesNotExist.
 
     The result is cached for a few seconds, unless the current transaction created the stream.
     """
@@ -66,7 +66,7 @@ def find(name: str) -> Log:
         _known.pop(key, None)
         raise does_not_exist(name)
     if log is None or log.id != row.id:
-        log = Log(id=row.id, name=name, partition_size=row.partition_size)
+        log = StreamTable(id=row.id, name=name, partition_size=row.partition_size)
     if row.is_settled:
         _known[key] = (log, time.monotonic() + CACHE_SECONDS)
     return log
@@ -115,12 +115,12 @@ def ensure(name: str, *, retention: timedelta | None = None, partition_size: int
 
     def transition() -> bool:
         with transaction.atomic(using=database()):
-            made = logs_sql.ENTER.row(name=name, retention=retention, partition_size=partition_size)
+            made = logs_sql.INSERT_STREAM.row(name=name, retention=retention, partition_size=partition_size)
             if made is None:
                 found = logs_sql.FIND.row(name=name)
                 if found is None or found.has_log:
                     return False
-                logs_sql.HOLD.row(stream=found.id)
+                logs_sql.LOCK_STREAM.row(stream=found.id)
                 made = logs_sql.FIND.row(name=name)
                 if made is None or made.has_log:
                     return False
@@ -152,14 +152,14 @@ def drop(stream: int) -> None:
     _drop([log_table(stream), *(partitions.partition(stream, number) for number in detached)])
 
 
-def drop_left_behind(wanted: Iterable[StreamSpec] = ()) -> int:
+def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
     """
     Drop the stream tables that no longer have a row in pgbus_streams, and return how many were dropped.
 
     A table that was never used, and whose stream name and partition size match an item of `wanted`, is reused for that
     stream instead. Tests flush the database often, and creating tables is slow.
     """
-    rows = logs_sql.LEFT_BEHIND.rows()
+    rows = logs_sql.ORPHANED_TABLES.rows()
     if not rows:
         return 0
     by_comment = {_comment(stream.name, stream.partition_size): stream for stream in wanted}
@@ -214,7 +214,7 @@ def _create(stream: int, name: str, size: int) -> None:
         logs_sql.CREATE_LOG.tuples(stream=stream)
     else:
         _create_table(stream, name, size)
-    for number in range(partitions.AHEAD + 1):
+    for number in range(partitions.SPARE_PARTITIONS + 1):
         partitions.attach(stream, size, number)
 
 
@@ -240,7 +240,7 @@ def _create_table(stream: int, name: str, size: int) -> None:
             ) PARTITION BY RANGE (position)
             """,
             f"ALTER SEQUENCE {table}_position OWNED BY {table}.position",
-            *partitions.watched(table),
+            *partitions.trigger_statements(table),
             comment.as_string(connections[database()].connection),
         )
     )
@@ -250,7 +250,7 @@ def _reuse_table(row: Any, wanted: StreamSpec | None) -> bool:
     """Reuse an orphaned table for the `wanted` stream if the table was never used. Return whether it was reused."""
     if wanted is None or not logs_sql.IS_UNUSED.of(row.stream).row().is_unused:
         return False
-    return bool(logs_sql.ENTER_AGAIN.count(id=row.stream, **asdict(wanted)))
+    return bool(logs_sql.INSERT_STREAM_WITH_ID.count(id=row.stream, **asdict(wanted)))
 
 
 def _comment(name: str, size: int) -> str:

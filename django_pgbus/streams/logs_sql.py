@@ -22,7 +22,7 @@ FIND = Statement(
 )
 # Inserts a stream. If another transaction is inserting the same name, this waits, and returns no row if that one
 # commits.
-ENTER = Statement(
+INSERT_STREAM = Statement(
     sql="""
     INSERT INTO pgbus_streams (name, partition_size, retention)
     VALUES (%(name)s::text, %(partition_size)s::bigint, %(retention)s::interval)
@@ -41,7 +41,7 @@ SET_RETENTION = Statement(
 )
 # Locks a stream's row. It avoids FOR UPDATE, which would also block the foreign key check of a group that is being
 # declared.
-HOLD = Statement(
+LOCK_STREAM = Statement(
     sql="""
     SELECT log.id, log.name
     FROM pgbus_streams AS log
@@ -52,7 +52,7 @@ HOLD = Statement(
     locks=("streams",),
 )
 # Sets lock_timeout for the session and returns the previous value. For statements that run outside a transaction.
-SET_PATIENCE = Statement(
+SET_LOCK_TIMEOUT = Statement(
     sql="""
     WITH before AS MATERIALIZED (
         SELECT current_setting('lock_timeout') AS patience
@@ -61,7 +61,7 @@ SET_PATIENCE = Statement(
     FROM before
     """
 )
-HOLD_IF_FREE = Statement(
+TRY_LOCK_STREAM = Statement(
     sql="""
     SELECT log.id, log.name
     FROM pgbus_streams AS log
@@ -129,7 +129,7 @@ DETACHED = Statement(
 # Stream tables without a row in pgbus_streams. `flush` leaves these behind, because it only knows the tables of models.
 # A stream that is being created cannot match: its row and table are committed together and read here in one snapshot.
 # Attached partitions are not listed, because they are dropped with their parent.
-LEFT_BEHIND = Statement(
+ORPHANED_TABLES = Statement(
     sql="""
     SELECT left_behind.relname AS table_name, substring(left_behind.relname FROM '^pgbus_stream_([0-9]+)')::bigint AS stream,
            obj_description(left_behind.oid, 'pg_class') AS comment
@@ -151,7 +151,7 @@ IS_UNUSED = LogStatement(
            AND NOT EXISTS (SELECT FROM pgbus_stream_0) AS is_unused
     """
 )
-ENTER_AGAIN = Statement(
+INSERT_STREAM_WITH_ID = Statement(
     sql="""
     INSERT INTO pgbus_streams (id, name, partition_size, retention)
     VALUES (%(id)s::bigint, %(name)s::text, %(partition_size)s::bigint, %(retention)s::interval)
@@ -262,7 +262,7 @@ OLDEST_AGE = LogStatement(
 
 # Lists the streams for the sweep that creates partitions in advance. Like RETAINED, it skips streams whose sequence the
 # current role may not read, so that a missing grant on one stream does not stop the sweeps for the others.
-AHEAD = Statement(
+PARTITION_HEADROOM = Statement(
     sql="""
     SELECT log.id, log.partition_size,
            coalesce(pg_sequence_last_value(to_regclass('pgbus_stream_' || log.id || '_position')), 0) AS head,
@@ -315,7 +315,7 @@ RELEASE_RETENTION_SESSION_LOCK = Statement(
 )
 # Whether the newest entry of a partition is older than the retention. For an empty partition, the first entry after it
 # decides. If there is none, the result is NULL, because an uncommitted transaction may have entries in the partition.
-IS_PAST = LogStatement(
+IS_PAST_RETENTION = LogStatement(
     sql="""
     SELECT coalesce(
         (

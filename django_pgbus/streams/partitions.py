@@ -22,17 +22,17 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.lock_timeout import wait_at_most
+from django_pgbus.postgres.lock_timeout import set_lock_timeout
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams import logs_sql, retention_lock
 from django_pgbus.streams.log_statement import log_table
 
 # How many partitions are created beyond the one that holds the stream's last position.
-AHEAD: Final = 2
+SPARE_PARTITIONS: Final = 2
 # The most partitions that one call of drop_before() drops.
 MAX_DROPS_PER_CALL: Final = 20
-PATIENCE: Final = "2s"
+LOCK_TIMEOUT: Final = "2s"
 # The lock timeout for statements that block appends while they wait. A concurrent detach blocks nothing while it waits
 # for other transactions. But DETACH ... FINALIZE waits for old snapshots while it holds a lock that an append needs to
 # create a partition.
@@ -48,7 +48,7 @@ def partition(stream: int, number: int) -> str:
     return f"{log_table(stream)}_p{number:d}"
 
 
-def watched(table: str) -> tuple[str, str]:
+def trigger_statements(table: str) -> tuple[str, str]:
     """
     Return the SQL for the trigger that makes every insert take its transaction id before its position.
 
@@ -73,7 +73,7 @@ def needs_functions(table: str) -> bool:
     return bool(logs_sql.NEEDS_FUNCTIONS.row(table=table).needs_functions)
 
 
-def is_alone() -> bool:
+def in_autocommit() -> bool:
     """Return whether the connection is in autocommit mode and outside any atomic() block."""
     connection = connections[database()]
     return not connection.in_atomic_block and connection.get_autocommit()
@@ -82,7 +82,7 @@ def is_alone() -> bool:
 # --- creating -----------------------------------------------------------------------------------------------
 
 
-def make_ahead(stream: int, size: int) -> int:
+def create_spare(stream: int, size: int) -> int:
     """
     Create the partition for the stream's next position and the two after it. Return how many were missing.
 
@@ -90,16 +90,16 @@ def make_ahead(stream: int, size: int) -> int:
     """
 
     def transition() -> int:
-        autocommit = is_alone()
+        autocommit = in_autocommit()
         with transaction.atomic(using=database()):
             if autocommit:
-                wait_at_most(PATIENCE)
-            return _create_missing(logs_sql.HOLD_IF_FREE.row(stream=stream), size, 0)
+                set_lock_timeout(LOCK_TIMEOUT)
+            return _create_missing(logs_sql.TRY_LOCK_STREAM.row(stream=stream), size, 0)
 
     return retrying(transition)
 
 
-def make_room(stream: int, size: int, entries: int = 1) -> int:
+def create_for_append(stream: int, size: int, entries: int = 1) -> int:
     """
     Create the partitions needed to append `entries` more entries, and return how many were missing.
 
@@ -112,7 +112,7 @@ def make_room(stream: int, size: int, entries: int = 1) -> int:
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            return _create_missing(logs_sql.HOLD.row(stream=stream), size, entries)
+            return _create_missing(logs_sql.LOCK_STREAM.row(stream=stream), size, entries)
 
     return retrying(transition)
 
@@ -120,7 +120,7 @@ def make_room(stream: int, size: int, entries: int = 1) -> int:
 def _needed_numbers(stream: int, size: int, entries: int) -> range:
     """Return the numbers of the partitions needed for `entries` more entries, plus the spare ones after them."""
     head = logs_sql.HEAD.of(stream).tuples()[0][0]
-    return range((head + 1) // size, (head + entries) // size + AHEAD + 1)
+    return range((head + 1) // size, (head + entries) // size + SPARE_PARTITIONS + 1)
 
 
 def _create_missing(locked_row: Any, size: int, entries: int) -> int:
@@ -153,7 +153,7 @@ def attach(stream: int, size: int, number: int) -> bool:
     run(
         (
             f"CREATE TABLE IF NOT EXISTS {name} (LIKE {parent} INCLUDING ALL)",
-            *watched(name),
+            *trigger_statements(name),
             f"ALTER TABLE {parent} ATTACH PARTITION {name} FOR VALUES FROM ({number * size:d}) TO ({(number + 1) * size:d})",
         )
     )
@@ -198,13 +198,13 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
             if by_function:
                 logs_sql.DETACH_PARTITION.tuples(stream=stream, number=found.number)
             elif how:
-                with _session_lock_timeout(SHORT_LOCK_TIMEOUT if found.is_pending else PATIENCE):
+                with _session_lock_timeout(SHORT_LOCK_TIMEOUT if found.is_pending else LOCK_TIMEOUT):
                     _detach(stream, found, how)
             else:
                 _detach(stream, found)
 
     try:
-        if is_alone():
+        if in_autocommit():
             # A function cannot detach concurrently, and a pooler does not keep settings or locks between transactions.
             needs_plain_detach = by_function or is_pooled(connections[database()])
             (_detach_with_short_lock if needs_plain_detach else _detach_concurrently)(stream, detach)
@@ -213,11 +213,11 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
             raise
 
     def transition() -> int:
-        autocommit = is_alone()
+        autocommit = in_autocommit()
         with transaction.atomic(using=database()):
             if autocommit:
-                wait_at_most(PATIENCE)
-            locked_row = logs_sql.HOLD_IF_FREE.row(stream=stream)
+                set_lock_timeout(LOCK_TIMEOUT)
+            locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
             if locked_row is None:
                 return 0
             if not autocommit and retention_lock.try_for_transaction(stream):
@@ -244,8 +244,8 @@ def _detach_concurrently(stream: int, detach: Callable[..., None]) -> None:
 def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
     """Detach in one transaction with a short lock timeout, because appends queue up behind it while it waits."""
     with transaction.atomic(using=database()):
-        wait_at_most(SHORT_LOCK_TIMEOUT)
-        if logs_sql.HOLD_IF_FREE.row(stream=stream) is not None and retention_lock.try_for_transaction(stream):
+        set_lock_timeout(SHORT_LOCK_TIMEOUT)
+        if logs_sql.TRY_LOCK_STREAM.row(stream=stream) is not None and retention_lock.try_for_transaction(stream):
             detach()
 
 
@@ -266,9 +266,9 @@ def _first_below(found: Iterable[Any], below: int) -> list[Any]:
 @contextmanager
 def _session_lock_timeout(timeout: str) -> Iterator[None]:
     """Set lock_timeout for the session inside this block. For statements that cannot run in a transaction."""
-    before = logs_sql.SET_PATIENCE.row(patience=timeout).patience
+    before = logs_sql.SET_LOCK_TIMEOUT.row(patience=timeout).patience
     try:
         yield
     finally:
         if connections[database()].is_usable():
-            logs_sql.SET_PATIENCE.row(patience=before)
+            logs_sql.SET_LOCK_TIMEOUT.row(patience=before)

@@ -15,7 +15,7 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.streams import sql
-from django_pgbus.streams.consuming.leases import Failure, GroupId, Held, Lease, Row, columns
+from django_pgbus.streams.consuming.leases import EntryFailure, GroupId, LeaseId, Row, StreamLease, columns
 
 
 class RetryOutcome(StrEnum):
@@ -30,7 +30,7 @@ class RetryOutcome(StrEnum):
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Alone(Lease):
+class RetryEntry(StreamLease):
     """A retry entry that this process has claimed. `attempts` includes the attempt that is about to run."""
 
     id: int
@@ -43,7 +43,7 @@ class Alone(Lease):
     backlog: dict[int, int] = field(default_factory=dict)
 
     @property
-    def holds(self) -> list[Held]:
+    def holds(self) -> list[LeaseId]:
         """Return the (id, token) pairs that the heartbeat must renew."""
         return [(id, self.token) for id in {self.id, *self.backlog.values()}]
 
@@ -53,17 +53,19 @@ class Alone(Lease):
         return self.position - 1, max(self.backlog, default=self.position)
 
 
-def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[Alone]:
+def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[RetryEntry]:
     """
     Claim the retry entries after position `after` that are due, in position order and only the first of each key.
 
     A claim does not count as an attempt. `begin()` counts it. Locks: stream_exceptions (skipping).
     """
-    found = sql.CLAIM_EXCEPTIONS.tuples(group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds")
+    found = sql.CLAIM_RETRY_ENTRIES.tuples(
+        group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds"
+    )
     return _read(group, token, found)
 
 
-def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[Alone]:
+def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[RetryEntry]:
     """
     Claim the earliest failed or postponed entry of each of these ordering keys if it is due, without scanning other entries.
 
@@ -75,13 +77,13 @@ def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease
     return _read(group, token, found)
 
 
-def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> list[Alone]:
+def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> list[RetryEntry]:
     claimed = []
     for id, position, attempts, key, suspect in sorted(found, key=lambda row: row[1]):
-        rows = sql.READ_EXCEPTION.of(group.stream).tuples(id=id, position=position)
+        rows = sql.READ_RETRY_ENTRY.of(group.stream).tuples(id=id, position=position)
         row = rows[0] if rows and rows[0][2] is not None else None
         claimed.append(
-            Alone(
+            RetryEntry(
                 group=group,
                 id=id,
                 token=token,
@@ -95,7 +97,7 @@ def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> lis
     return claimed
 
 
-def is_its_turn(retry: Alone) -> bool:
+def may_run_now(retry: RetryEntry) -> bool:
     """
     Return True if this entry may run now.
 
@@ -105,10 +107,10 @@ def is_its_turn(retry: Alone) -> bool:
     """
     if retry.key is None:
         return True
-    return sql.IS_ITS_TURN.tuples(group=retry.group.id, id=retry.id, token=retry.token) == [(True,)]
+    return sql.MAY_RUN_NOW.tuples(group=retry.group.id, id=retry.id, token=retry.token) == [(True,)]
 
 
-def gather_backlog(retry: Alone, limit: int) -> list[Row]:
+def gather_backlog(retry: RetryEntry, limit: int) -> list[Row]:
     """
     Also claim the entries that wait behind this one for the same key and have never been attempted.
 
@@ -122,7 +124,7 @@ def gather_backlog(retry: Alone, limit: int) -> list[Row]:
     return sql.READ_POSITIONS.of(retry.group.stream).tuples(positions=list(retry.backlog)) if found else []
 
 
-def end_backlog(retry: Alone, upto: int, failures: Sequence[Failure]) -> bool:
+def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
     """
     Store the outcome of handling several postponed entries of one key together.
 
@@ -130,12 +132,14 @@ def end_backlog(retry: Alone, upto: int, failures: Sequence[Failure]) -> bool:
 
     Entries after `upto` become ready again. Return False if the lease was lost. Locks: stream_exceptions.
     """
-    not_begun = [Failure(position=position, attempts=0, delay=0.0) for position in retry.backlog if position > upto]
+    not_begun = [
+        EntryFailure(position=position, attempts=0, delay=0.0) for position in retry.backlog if position > upto
+    ]
     remaining = columns([*failures, *not_begun])
     return sql.END_BACKLOG.tuples(ids=list(retry.backlog.values()), token=retry.token, **remaining) != [(0,)]
 
 
-def release_backlog(retry: Alone) -> None:
+def release_backlog(retry: RetryEntry) -> None:
     """
     Make the running entries with this entry's key ready again, if they were claimed with it or their lease expired.
 
@@ -147,7 +151,7 @@ def release_backlog(retry: Alone) -> None:
         )
 
 
-def release(retry: Alone) -> int:
+def release(retry: RetryEntry) -> int:
     """
     Give up the lease on an entry and on those claimed with it, so that any worker can claim them.
 
@@ -155,58 +159,58 @@ def release(retry: Alone) -> int:
 
     Locks: stream_exceptions (skipping).
     """
-    return sql.RELEASE_EXCEPTIONS.count(ids=[id for id, _ in retry.holds], token=retry.token)
+    return sql.RELEASE_RETRY_ENTRIES.count(ids=[id for id, _ in retry.holds], token=retry.token)
 
 
-def begin(retry: Alone) -> bool:
+def begin(retry: RetryEntry) -> bool:
     """
     Count the attempt that is about to start. Return False if the lease was lost.
 
     This is separate from the claim so that a crash counts against the entry that was running, but not against the other
     entries that the process had claimed. Locks: stream_exceptions.
     """
-    return bool(sql.EXCEPTION_BEGINS.count(id=retry.id, token=retry.token))
+    return bool(sql.BEGIN_RETRY.count(id=retry.id, token=retry.token))
 
 
-def done(retry: Alone) -> bool:
+def done(retry: RetryEntry) -> bool:
     """Delete a retry entry that was handled. Return False if the lease was lost. Locks: stream_exceptions."""
-    return bool(sql.EXCEPTION_DONE.count(id=retry.id, token=retry.token))
+    return bool(sql.COMPLETE_RETRY.count(id=retry.id, token=retry.token))
 
 
-def put_off(retry: Alone, delay: float, *, exception: str, traceback: str) -> bool:
+def reschedule(retry: RetryEntry, delay: float, *, exception: str, traceback: str) -> bool:
     """
     Record a failed attempt and schedule the next one in `delay` seconds. Return False if the lease was lost.
 
     Locks: stream_exceptions.
     """
     return bool(
-        sql.EXCEPTION_FAILED.count(
+        sql.RESCHEDULE_RETRY.count(
             id=retry.id, token=retry.token, delay=delay, exception=exception, traceback=traceback, uncounted=False
         )
     )
 
 
-def hand_back(retry: Alone, delay: float = 0.0) -> bool:
+def requeue(retry: RetryEntry, delay: float = 0.0) -> bool:
     """
     Release an unstarted entry so that any worker can claim it in `delay` seconds. No attempt is counted.
 
     Return False if the lease was lost. Locks: stream_exceptions.
     """
     return bool(
-        sql.EXCEPTION_FAILED.count(
+        sql.RESCHEDULE_RETRY.count(
             id=retry.id, token=retry.token, delay=delay, exception="", traceback="", uncounted=True
         )
     )
 
 
-def give_up(retry: Alone, *, exception: str, traceback: str) -> bool:
+def dead_letter(retry: RetryEntry, *, exception: str, traceback: str) -> bool:
     """
     Turn a retry entry into a dead letter, with a copy of its payload. Return False if the lease was lost.
 
     Locks: stream_exceptions.
     """
     return bool(
-        sql.EXCEPTION_DIED.count(
+        sql.DEAD_LETTER_RETRY.count(
             id=retry.id,
             token=retry.token,
             payload=retry.row and retry.row[2],

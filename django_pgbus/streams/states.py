@@ -10,7 +10,7 @@ from uuid import UUID
 from django_pgbus.queues.stats import Count
 
 
-class Refusal(StrEnum):
+class HaltReason(StrEnum):
     """The reason why workers have halted a consumer group."""
 
     FENCE = "fence"  # The cursor was written by a pgbus version that detects uncommitted positions differently.
@@ -65,7 +65,7 @@ class HeldByEntry:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HeldByHole:
+class HeldByGap:
     """A gap that the group waits at: a position whose transaction is still running or has rolled back."""
 
     position: int
@@ -73,7 +73,7 @@ class HeldByHole:
     writer: Writer | None  # The oldest running transaction, which may be the one that took the position.
 
 
-Hold = HeldByLease | HeldByEntry | HeldByHole
+Hold = HeldByLease | HeldByEntry | HeldByGap
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,7 +106,7 @@ class GroupState:
     ready: Count
     running: Count
     dead: Count
-    refusal: Refusal | None
+    refusal: HaltReason | None
     holds: tuple[Hold, ...]
 
     @property
@@ -207,7 +207,7 @@ class LeaseState:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Failed:
+class FailedEntrySummary:
     """A retry entry or dead letter as shown in lists. `traceback` holds only the end of the traceback."""
 
     id: int
@@ -224,7 +224,7 @@ class Failed:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FailedEntry:
+class FailedEntryDetail:
     """The details of one retry entry or dead letter, without its payload."""
 
     id: int
@@ -244,7 +244,7 @@ class FailedEntry:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Content:
+class EntryContent:
     """The payload and timestamp of a failed entry. `payload` is None if it is no longer stored anywhere."""
 
     payload: str | None

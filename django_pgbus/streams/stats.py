@@ -2,7 +2,7 @@
 Read-only statistics about streams, used by the admin, the metrics and the MCP tools.
 
 A group's progress is read in one snapshot. Its `committed` position is computed from the current leases and retry
-entries, so it can be ahead of the stored value. Counts stop at `LIMIT` and are then marked as incomplete. The number of
+entries, so it can be ahead of the stored value. Counts stop at `MAX_COUNT` and are then marked as incomplete. The number of
 entries in a stream is an estimate. Each function runs a fixed number of queries, however much data there is.
 """
 
@@ -13,34 +13,34 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
-from django_pgbus.queues.stats import LIMIT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
-from django_pgbus.streams.consuming.fence import FENCE
+from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.states import (
     Alarms,
-    Content,
-    Failed,
-    FailedEntry,
+    EntryContent,
+    FailedEntryDetail,
+    FailedEntrySummary,
     GroupState,
+    HaltReason,
     HeldByEntry,
-    HeldByHole,
+    HeldByGap,
     HeldByLease,
     Hold,
     LeaseState,
     PartitionState,
     Pin,
-    Refusal,
     StreamState,
     Writer,
 )
 
-MOST_STREAMS: Final = 50
+MAX_STREAMS: Final = 50
 MAX_GROUPS: Final = 200
 MAX_PARTITIONS: Final = 1_000
-MOST_LISTED: Final = 50
+MAX_LISTED: Final = 50
 # The most groups per stream that overview() returns.
-OF_EACH: Final = 20
+OVERVIEW_GROUPS_PER_STREAM: Final = 20
 # The number at which overview() and alarms() stop counting a group's leases and failed entries.
 OVERVIEW_COUNT_LIMIT: Final = 1_000
 STATUSES: Final = ("dead", "running", "ready")
@@ -48,7 +48,7 @@ STATUSES: Final = ("dead", "running", "ready")
 
 def alarms() -> Alarms:
     """Return the problems of all streams that need attention, using one query."""
-    rows = stats_sql.ALARMS.rows(fence=FENCE, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT)
+    rows = stats_sql.ALARMS.rows(fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT)
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
@@ -56,16 +56,16 @@ def alarms() -> Alarms:
     )
 
 
-def overview(limit: int = MOST_STREAMS, text: str = "") -> list[StreamState]:
+def overview(limit: int = MAX_STREAMS, text: str = "") -> list[StreamState]:
     """Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each."""
     rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, most=limit, partitions=MAX_PARTITIONS)
-    return _streams(rows, OF_EACH, OVERVIEW_COUNT_LIMIT)
+    return _streams(rows, OVERVIEW_GROUPS_PER_STREAM, OVERVIEW_COUNT_LIMIT)
 
 
 def stream(id: int, group: str | None = None) -> StreamState | None:
     """Return one stream with its groups, or with only the named group. Return None if the stream does not exist."""
     rows = stats_sql.STREAMS.rows(text="", id=id, most=1, partitions=MAX_PARTITIONS)
-    return next(iter(_streams(rows, MAX_GROUPS, LIMIT, group)), None)
+    return next(iter(_streams(rows, MAX_GROUPS, MAX_COUNT, group)), None)
 
 
 def named(name: str) -> StreamState | None:
@@ -114,7 +114,7 @@ def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
     return found
 
 
-def leases(groups: Iterable[int], limit: int = MOST_LISTED) -> list[LeaseState]:
+def leases(groups: Iterable[int], limit: int = MAX_LISTED) -> list[LeaseState]:
     """Return the leased ranges of these groups, ordered by group and position."""
     rows = stats_sql.LEASES.rows(groups=list(groups), most=limit)
     return [
@@ -133,11 +133,13 @@ def leases(groups: Iterable[int], limit: int = MOST_LISTED) -> list[LeaseState]:
     ]
 
 
-def exceptions(groups: Iterable[int], limit: int = MOST_LISTED, statuses: Sequence[str] = STATUSES) -> list[Failed]:
+def exceptions(
+    groups: Iterable[int], limit: int = MAX_LISTED, statuses: Sequence[str] = STATUSES
+) -> list[FailedEntrySummary]:
     """Return the dead letters and retry entries of these groups, ordered by status (dead first) and then by due time."""
-    rows = stats_sql.EXCEPTIONS.rows(groups=list(groups), statuses=list(statuses), most=limit)
+    rows = stats_sql.RETRY_ENTRIES.rows(groups=list(groups), statuses=list(statuses), most=limit)
     return [
-        Failed(
+        FailedEntrySummary(
             id=row.id,
             group=row.group_id,
             position=row.position,
@@ -154,24 +156,24 @@ def exceptions(groups: Iterable[int], limit: int = MOST_LISTED, statuses: Sequen
     ]
 
 
-def failed(stream: int, ids: Iterable[int], limit: int = LIMIT) -> list[FailedEntry]:
+def failed(stream: int, ids: Iterable[int], limit: int = MAX_COUNT) -> list[FailedEntryDetail]:
     """Return the retry entries and dead letters with these ids that still exist in this stream."""
-    rows = stats_sql.CHOSEN.rows(stream=stream, ids=list(ids), most=limit)
-    return [FailedEntry(**row._asdict()) for row in rows]
+    rows = stats_sql.SELECTED_ENTRIES.rows(stream=stream, ids=list(ids), most=limit)
+    return [FailedEntryDetail(**row._asdict()) for row in rows]
 
 
-def content(stream: int, entry: FailedEntry) -> Content:
+def content(stream: int, entry: FailedEntryDetail) -> EntryContent:
     """Return the payload and timestamp of a failed entry."""
     row = stats_sql.CONTENT.of(stream).row(id=entry.id, position=entry.position)
-    return Content(payload=None, appended_at=None) if row is None else Content(**row._asdict())
+    return EntryContent(payload=None, appended_at=None) if row is None else EntryContent(**row._asdict())
 
 
-def dead_ids(group: int, seen: datetime, limit: int = LIMIT) -> list[int]:
+def dead_ids(group: int, seen: datetime, limit: int = MAX_COUNT) -> list[int]:
     """Return the ids of up to `limit` entries of a group that had become dead letters by the time `seen`."""
     return [row.id for row in stats_sql.DEAD.rows(group=group, seen=seen, most=limit)]
 
 
-def handled_again(stream: StreamState, group: GroupState, position: int, limit: int = LIMIT) -> Count:
+def handled_again(stream: StreamState, group: GroupState, position: int, limit: int = MAX_COUNT) -> Count:
     """
     Return how many entries the group would handle again if it were rewound to `position`.
 
@@ -215,7 +217,7 @@ def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
     ]
     logs, positions = zip(*lookups, strict=True)
     by_log = {log_table(stream): entries for stream, entries in found.items()}
-    for entry in stats_sql.NEXT.of_each(list(groups)).rows(logs=list(logs), after=list(positions)):
+    for entry in stats_sql.NEXT_ENTRIES.of_each(list(groups)).rows(logs=list(logs), after=list(positions)):
         by_log[entry.log][entry.after] = entry
     return found
 
@@ -302,18 +304,18 @@ def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
         held.append((row.failed_position - 1, entry))
     next_position = row.claimed + 1
     if row.has_cursor and row.claimed < row.head and (waiting is None or waiting.position > next_position):
-        held.append((row.claimed, HeldByHole(position=next_position, proven=row.is_proven, writer=writer)))
+        held.append((row.claimed, HeldByGap(position=next_position, proven=row.is_proven, writer=writer)))
     return [hold for _, hold in sorted(held, key=lambda pair: pair[0])]
 
 
-def _refusal(row: Any) -> Refusal | None:
+def _refusal(row: Any) -> HaltReason | None:
     if not row.has_cursor:
         return None
-    if row.fence != FENCE:
-        return Refusal.FENCE
+    if row.fence != FENCE_VERSION:
+        return HaltReason.FENCE
     if not row.same_epoch:
-        return Refusal.EPOCH
-    return Refusal.HEAD if row.head < row.claimed else None
+        return HaltReason.EPOCH
+    return HaltReason.HEAD if row.head < row.claimed else None
 
 
 def _entries(stream: StreamState, row: Any) -> int:

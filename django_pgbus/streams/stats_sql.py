@@ -72,7 +72,7 @@ NAMED = Statement(
 )
 
 # For each given position, the first entry after it.
-NEXT = LogStatement(
+NEXT_ENTRIES = LogStatement(
     sql="""
     SELECT asked.log, asked.after, entry.position, entry.appended_at,
            extract(epoch FROM statement_timestamp() - entry.appended_at)::float8 AS seconds
@@ -320,7 +320,7 @@ LEASES = Statement(
 
 # Lists failed entries in the order of `statuses`, so that dead letters, which need an operator, can come first. Each
 # group and status is read through the index. Only the end of a traceback is read, since that names the error.
-EXCEPTIONS = Statement(
+RETRY_ENTRIES = Statement(
     sql="""
     SELECT failed.id, failed.group_id, failed.position, failed.status, failed.attempts, failed.due_at, failed.until,
            failed.failed_at, failed.key, failed.exception, right(failed.traceback, 2000) AS traceback
@@ -341,7 +341,7 @@ EXCEPTIONS = Statement(
     """
 )
 
-CHOSEN = Statement(
+SELECTED_ENTRIES = Statement(
     sql="""
     SELECT exception.id, exception.group_id, groups.name AS "group", groups.handler, exception.position,
            exception.status, exception.attempts, exception.due_at, exception.until, exception.failed_at,

@@ -203,7 +203,7 @@ class Stream:
             raise logs.does_not_exist(self.name) from error
 
 
-def mention(name: str) -> None:
+def register_name(name: str) -> None:
     """Register a stream that `@consume` names, so that it is created even if no Stream() declares it."""
     streams.setdefault(name, Declared(name=check_stream_name(name), by_hand=False))
 
@@ -222,14 +222,14 @@ def declare() -> int:
     return sum(_ensure(declared) for _, declared in sorted(streams.items()))
 
 
-def declare_anew() -> int:
+def declare_after_flush() -> int:
     """
     Recreate the declared streams after `flush`, and return how many were created.
 
     `flush` only empties the tables of models, so the old stream tables are dropped here first. Locks: streams.
     """
     logs.forget()
-    logs.drop_left_behind(logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
+    logs.drop_orphaned_tables(logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
     return declare()
 
 

@@ -16,7 +16,7 @@ from django_pgbus.postgres import is_conflict, retrying
 from django_pgbus.streams import groups, logs_sql, partitions, retention_lock, sql
 
 # The most rows that one DELETE statement removes.
-BATCH: Final = 1000
+MAX_DELETE_ROWS: Final = 1000
 
 
 def make_partitions_ahead() -> int:
@@ -26,11 +26,13 @@ def make_partitions_ahead() -> int:
     Each stream uses a separate transaction. A locked stream is skipped until the next sweep. Locks: streams (skipping).
     """
     made = 0
-    for log in logs_sql.AHEAD.rows():
+    for log in logs_sql.PARTITION_HEADROOM.rows():
         size = log.partition_size
-        if not set(log.numbers).issuperset(range((log.head + 1) // size, log.head // size + partitions.AHEAD + 1)):
+        if not set(log.numbers).issuperset(
+            range((log.head + 1) // size, log.head // size + partitions.SPARE_PARTITIONS + 1)
+        ):
             try:
-                made += partitions.make_ahead(log.id, size)
+                made += partitions.create_spare(log.id, size)
             except DatabaseError as error:
                 if not is_conflict(error):
                     raise
@@ -54,7 +56,7 @@ def purge_dead() -> int:
 
     Locks: stream_exceptions (skipping).
     """
-    return sql.PURGE_DEAD.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=BATCH)
+    return sql.PURGE_DEAD.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_DELETE_ROWS)
 
 
 def drop_old_partitions() -> int:
@@ -90,14 +92,14 @@ def _trim(log: Any) -> int:
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            if logs_sql.HOLD_IF_FREE.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
+            if logs_sql.TRY_LOCK_STREAM.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
                 return 0
             # Read again under the lock: a group may have been rewound or added meanwhile.
             current = logs_sql.RETAINED.row(stream=log.id)
             if current is None:
                 return 0
             return logs_sql.TRIM.of(log.id).count(
-                low=low, high=_handled(current), retention=current.retention, limit=BATCH
+                low=low, high=_handled(current), retention=current.retention, limit=MAX_DELETE_ROWS
             )
 
     return retrying(transition)
@@ -134,4 +136,4 @@ def _kept_from(log: Any) -> int:
 
 
 def _is_past(log: Any, low: int, upper: int) -> bool:
-    return bool(logs_sql.IS_PAST.of(log.id).row(low=low, upper=upper, retention=log.retention).is_past)
+    return bool(logs_sql.IS_PAST_RETENTION.of(log.id).row(low=low, upper=upper, retention=log.retention).is_past)

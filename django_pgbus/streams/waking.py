@@ -13,24 +13,24 @@ from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import hook_of
+from django_pgbus.postgres.after_commit import shared_hook
 from django_pgbus.queues import wake
 
 
 class _StreamWakeHook:
     """An on_commit() hook that collects the streams to which one transaction has appended."""
 
-    __slots__ = ("began", "spoken", "streams")
+    __slots__ = ("began", "has_run", "streams")
 
     def __init__(self) -> None:
-        self.spoken = False
+        self.has_run = False
         self.began = time.monotonic()
         self.streams: set[int] = set()
 
-    def speak(self) -> None:
+    def run_after_commit(self) -> None:
         """Send the notifications. This is a named method because Django logs a failed hook by its name."""
-        self.spoken = True
-        _wake(self.streams, coalesced=time.monotonic() - self.began < wake.COALESCE)
+        self.has_run = True
+        _wake(self.streams, coalesced=time.monotonic() - self.began < wake.COALESCE_SECONDS)
 
 
 def after_commit(stream: int) -> None:
@@ -41,7 +41,7 @@ def after_commit(stream: int) -> None:
     """
     connection = connections[database()]
     if connection.in_atomic_block:
-        hook_of(connection, _StreamWakeHook).streams.add(stream)
+        shared_hook(connection, _StreamWakeHook).streams.add(stream)
     elif connection.get_autocommit():
         try:  # Like a robust on_commit() hook, a failed notification must not fail the caller.
             _wake((stream,), coalesced=True)

@@ -13,11 +13,11 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, Literal
 
-from django_pgbus.concurrency.policy import DURATION, Limit
+from django_pgbus.concurrency.policy import DEFAULT_DURATION, Limit
 from django_pgbus.concurrency.policy import ON_CONFLICT as ON_LIMIT_CONFLICT
-from django_pgbus.concurrency.slots import Terms
+from django_pgbus.concurrency.slots import DeclaredLimit
 from django_pgbus.exceptions import InvalidKey
-from django_pgbus.postgres.keys import shown, stored, why_unusable
+from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of
@@ -47,9 +47,9 @@ class BoundLimit:
     on_conflict: str
 
     @property
-    def terms(self) -> Terms:
+    def terms(self) -> DeclaredLimit:
         """Return the concurrency limit as it was declared when the job was enqueued."""
-        return Terms(name=self.name, to=self.to, duration=self.duration)
+        return DeclaredLimit(name=self.name, to=self.to, duration=self.duration)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +61,7 @@ class Constraints:
     idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
 
     @property
-    def at_entrance(self) -> bool:
+    def needs_admission(self) -> bool:
         """Return True if the enqueue must check a uniqueness key or a concurrency limit (see `lifecycle.enter`)."""
         return self.unique is not None or self.limit is not None
 
@@ -112,7 +112,7 @@ def read(text: str) -> Constraints:
 def _parse_key(part: Any) -> BoundKey:
     match part:
         case {"key": str(key), "name": str(name), "strategy": str(strategy), "on_conflict": str(on_conflict)}:
-            if why_unusable(key) is None and strategy in STRATEGIES and on_conflict in ON_UNIQUE_CONFLICT:
+            if key_problem(key) is None and strategy in STRATEGIES and on_conflict in ON_UNIQUE_CONFLICT:
                 return BoundKey(key=key, name=name, strategy=strategy, on_conflict=on_conflict)
     raise ValueError("The job's stored uniqueness key has a missing or invalid field.")
 
@@ -121,22 +121,17 @@ def _parse_limit(part: Any) -> BoundLimit:
     match part:
         case {"key": str(key), "name": str(name), "to": int(to), "duration": int() | float() as duration, **rest}:
             on_conflict = rest.get("on_conflict")
-            if (
-                why_unusable(key) is None
-                and 1 <= to < 2**31
-                and 0 < duration < 1e9
-                and on_conflict in ON_LIMIT_CONFLICT
-            ):
+            if key_problem(key) is None and 1 <= to < 2**31 and 0 < duration < 1e9 and on_conflict in ON_LIMIT_CONFLICT:
                 return BoundLimit(key=key, name=name, to=to, duration=float(duration), on_conflict=str(on_conflict))
     raise ValueError("The job's stored concurrency limit has a missing or invalid field.")
 
 
 def of(text: str | None) -> Constraints:
     """Parse a job's `constraints` column, which may be NULL. Raise ValueError if it is invalid."""
-    return read(text) if text is not None else NONE
+    return read(text) if text is not None else NO_CONSTRAINTS
 
 
-NONE = Constraints()
+NO_CONSTRAINTS = Constraints()
 
 
 def readable(text: str | None) -> Constraints:
@@ -144,7 +139,7 @@ def readable(text: str | None) -> Constraints:
     try:
         return of(text)
     except Exception:
-        return NONE
+        return NO_CONSTRAINTS
 
 
 def declares_any(task: AnyTask) -> bool:
@@ -208,7 +203,7 @@ def _compute_key(
             f"The key of {decorator} on {task.module_path} could not be computed ({type(error).__name__}). "
             "The key function must accept the task's arguments, which it receives after a round trip through JSON."
         ) from error
-    if problem := why_unusable(key):
+    if problem := key_problem(key):
         raise InvalidKey(
             f"The key computed by {decorator} on {task.module_path} {problem}. "
             f'The key function must return a non-empty string, as in key=lambda order_id: f"order-{{order_id}}".'
@@ -216,32 +211,32 @@ def _compute_key(
     return key
 
 
-FALLBACK_TERMS = Terms(name="", to=1, duration=DURATION.total_seconds())
+FALLBACK_LIMIT = DeclaredLimit(name="", to=1, duration=DEFAULT_DURATION.total_seconds())
 
 
-def terms_of(path: str, constraints: str) -> Terms:
+def limit_for_parked(path: str, constraints: str) -> DeclaredLimit:
     """
     Return the concurrency limit to apply to a job that is waiting for a slot.
 
     The limit that the task declares in this process takes precedence over the one stored with the job.
 
     - If the task cannot be imported here, use the stored limit. The job then fails with the import error when it runs.
-    - If the task no longer declares a limit, return a `Terms` that allows any number of jobs.
+    - If the task no longer declares a limit, return a `DeclaredLimit` that allows any number of jobs.
     - If the stored constraints are invalid, use a limit of 1. The job then fails its attempt instead of blocking
       others.
     """
     try:
         stored_constraints = read(constraints)
     except Exception:  # The `constraints` column is invalid, for example after a manual edit.
-        return FALLBACK_TERMS
+        return FALLBACK_LIMIT
     return (
-        FALLBACK_TERMS
+        FALLBACK_LIMIT
         if stored_constraints.limit is None
-        else _current_terms(path, stored_constraints, stored_constraints.limit)
+        else _current_limit(path, stored_constraints, stored_constraints.limit)
     )
 
 
-def _current_terms(path: str, stored_constraints: Constraints, limit: BoundLimit) -> Terms:
+def _current_limit(path: str, stored_constraints: Constraints, limit: BoundLimit) -> DeclaredLimit:
     try:
         task = find_task(path)
     except KeyboardInterrupt:
@@ -251,15 +246,15 @@ def _current_terms(path: str, stored_constraints: Constraints, limit: BoundLimit
     declared: Limit | None = getattr(task, "limit", None)
     if declared is None:
         rest = replace(stored_constraints, limit=None).text()
-        return Terms(name="", to=None, duration=0.0, constraints=rest or "{}")
-    return Terms(name=limit.name, to=declared.to, duration=declared.seconds)
+        return DeclaredLimit(name="", to=None, duration=0.0, constraints=rest or "{}")
+    return DeclaredLimit(name=limit.name, to=declared.to, duration=declared.seconds)
 
 
 def as_declared_now(path: str, stored_constraints: Constraints) -> Constraints:
     """Return the constraints for re-enqueueing a dead letter: its original keys, with the task's current limit."""
     if stored_constraints.limit is None:
         return stored_constraints
-    terms = _current_terms(path, stored_constraints, stored_constraints.limit)
+    terms = _current_limit(path, stored_constraints, stored_constraints.limit)
     if terms.to is None:
         return replace(stored_constraints, limit=None)
     return replace(stored_constraints, limit=replace(stored_constraints.limit, to=terms.to, duration=terms.duration))

@@ -16,7 +16,7 @@ from dataclasses import fields, replace
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from django_pgbus.concurrency.policy import DURATION, Limit
+from django_pgbus.concurrency.policy import DEFAULT_DURATION, Limit
 from django_pgbus.concurrency.policy import Key as LimitKey
 from django_pgbus.concurrency.policy import OnConflict as LimitOnConflict
 from django_pgbus.reprs import short_repr
@@ -54,7 +54,7 @@ def limits_concurrency(
     *bare: Any,
     to: int = 0,
     key: LimitKey | None = None,
-    duration: float | timedelta = DURATION,
+    duration: float | timedelta = DEFAULT_DURATION,
     on_conflict: LimitOnConflict = "block",
 ) -> Callable[[T], T]:
     """

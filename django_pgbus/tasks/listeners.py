@@ -40,7 +40,7 @@ def only_django_listens(signal: Signal) -> bool:
     return signal.receivers == _django_entries[signal]
 
 
-def is_heard(signal: Signal, level: int) -> bool:
+def has_effect(signal: Signal, level: int) -> bool:
     """Return whether the signal has another receiver, or Django's log line for it (at `level`) would be written."""
     return signal.receivers != _django_entries[signal] or (_log.isEnabledFor(level) and _is_written(level))
 

@@ -35,7 +35,7 @@ class _InvalidValue(Exception):
         self.path: list[str] = []
 
 
-def made_plain(value: Any, name: str) -> Any:
+def to_json_types(value: Any, name: str) -> Any:
     """Return `value` as lists, dicts, strings, numbers, booleans and None. Error paths start with `name`."""
     try:
         return _plain(value, [])

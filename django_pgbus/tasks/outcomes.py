@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.constraints import NONE, Constraints
+from django_pgbus.tasks.constraints import NO_CONSTRAINTS, Constraints
 
 
 # Not frozen, for speed: one instance is created per job.
 @dataclass(slots=True, kw_only=True)
-class NewWork:
+class NewJob:
     """A job to enqueue. `payload` holds the encoded arguments, and `due` is either a timestamp or a delay from now."""
 
     task: str
@@ -20,7 +20,7 @@ class NewWork:
     priority: int = 0
     backend: str = "default"
     due: datetime | timedelta | None = None
-    constraints: Constraints = NONE
+    constraints: Constraints = NO_CONSTRAINTS
     batch: int | None = None  # id of the batch that the job is a member of
     id: int | None = None  # set if the job's id was allocated in advance
 
@@ -46,7 +46,7 @@ class Success:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PutOff:
+class Rescheduled:
     """A run whose job runs again after `delay` seconds. `reason` is "retry" if it failed, or "snoozed"."""
 
     delivery: Delivery
@@ -58,7 +58,7 @@ class PutOff:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GaveUp:
+class DeadLettered:
     """A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted."""
 
     delivery: Delivery
@@ -84,7 +84,7 @@ class HeldMessage:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HeldElsewhere:
+class KeyConflict:
     """
     A job was rejected because its uniqueness key is held.
 
@@ -103,7 +103,7 @@ class LimitReached:
     to: int
 
 
-Entered = Enqueued | HeldElsewhere | LimitReached
+AdmissionResult = Enqueued | KeyConflict | LimitReached
 
 
 @dataclass(slots=True, kw_only=True)
@@ -151,7 +151,7 @@ class Redriven:
     """
 
     ids: list[int]
-    refused: dict[int, Entered]
+    refused: dict[int, AdmissionResult]
     members: dict[int, int] = field(default_factory=dict)
 
 

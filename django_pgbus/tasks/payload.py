@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.normalize import MAX_DEPTH, deeper_than, made_plain
+from django_pgbus.tasks.normalize import MAX_DEPTH, deeper_than, to_json_types
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
 _STRICT = orjson and (
@@ -30,7 +30,7 @@ _STRICT = orjson and (
 _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, check_circular=False, separators=(",", ":")).encode
 _decode = json.JSONDecoder().raw_decode
 
-# The errors that a JSON library raises for an invalid value. `made_plain` then finds the exact cause.
+# The errors that a JSON library raises for an invalid value. `to_json_types` then finds the exact cause.
 _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 
 
@@ -50,7 +50,7 @@ def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
 def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     """Return the arguments as a `Payload`, or raise InvalidPayload naming the argument that cannot be stored."""
     document = {"args": list(args), "kwargs": kwargs}
-    raw, decoded = _fast(document) or _round_trip({name: made_plain(part, name) for name, part in document.items()})
+    raw, decoded = _fast(document) or _round_trip({name: to_json_types(part, name) for name, part in document.items()})
     if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
         raise _too_large("The arguments take", raw, decoded)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
@@ -88,7 +88,7 @@ def encode_value(value: Any, name: str, takes: str) -> str:
 
     `name` is the value's name in that error. `takes` starts the message about its size, as in "The properties take".
     """
-    raw, _ = _fast(value) or _round_trip(made_plain(value, name))
+    raw, _ = _fast(value) or _round_trip(to_json_types(value, name))
     if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
         raise _too_large(takes, raw, {}, name)
     return raw.decode()
@@ -105,11 +105,11 @@ def decode_result(text: str | None) -> Any:
 
 
 def _fast(value: Any) -> tuple[bytes, Any] | None:
-    """Return the JSON and its decoded value, or None if the value must go through `made_plain` first."""
+    """Return the JSON and its decoded value, or None if the value must go through `to_json_types` first."""
     try:
         raw, decoded = _through_orjson(value) or _through_json(value)
         # PostgreSQL cannot store NUL (\u0000). A literal backslash followed by "u0000" also fails this test, but the slow
-        # path, `made_plain`, then accepts it.
+        # path, `to_json_types`, then accepts it.
         if decoded == value and b"\\u0000" not in raw:
             brackets = raw.count(b"[") + raw.count(b"{")
             if brackets <= MAX_DEPTH or not deeper_than(MAX_DEPTH, value):

@@ -170,7 +170,7 @@ def checked_unique(
         raise InvalidTask(
             f'unique must be a Unique, such as Unique(key=lambda id: f"order-{{id}}"), got {short_repr(value)}.'
         )
-    if problem := uniqueness.problem_of(value):
+    if problem := uniqueness.validation_error(value):
         raise InvalidTask(f"ensures_uniqueness: {problem}.")
     if value.key is None and func is not None and (arguments := _arguments(func, takes_context=takes_context)):
         raise InvalidTask(
@@ -187,7 +187,7 @@ def checked_limit(value: object) -> Limit | None:
         return None
     if not isinstance(value, Limit):
         raise InvalidTask(f"limit must be a Limit, such as Limit(to=4), got {short_repr(value)}.")
-    if problem := concurrency.problem_of(value):
+    if problem := concurrency.validation_error(value):
         raise InvalidTask(f"limits_concurrency: {problem}.")
     return value
 

@@ -53,7 +53,7 @@ FIND = Statement(
 # slot that was reserved for it (`ordinal`), or is parked (stored to wait for a slot) if it has none. Keys are taken in
 # ascending order, so two callers that take many keys cannot deadlock. A re-enqueued dead letter keeps its id, error
 # history, enqueue time and count of claims (`delivery`).
-ENTER = Statement(
+ADMIT = Statement(
     sql="""
     WITH asked AS (
         SELECT one.nth,
@@ -137,7 +137,7 @@ ENTER = Statement(
 )
 
 # Allocates ids for jobs that will be inserted later in bulk, because enqueue() must return each job's id immediately.
-GIVE_IDS = Statement(
+ALLOCATE_IDS = Statement(
     sql="""
     SELECT nextval('pgbus_task_id') AS id, statement_timestamp() AS at,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),

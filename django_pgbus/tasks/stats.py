@@ -15,21 +15,21 @@ from datetime import datetime
 from typing import Final
 from uuid import UUID
 
-from django_pgbus.postgres.keys import stored, why_unusable
+from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.stats import LIMIT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.tasks import stats_sql
 
-LINE: Final = "line"
+MESSAGES: Final = "line"
 DELAYED: Final = "delayed"
 PARKED: Final = "parked"
 DEAD: Final = "dead"
 DONE: Final = "done"
-OPEN: Final = (LINE, DELAYED, PARKED, DEAD)  # every job table except the archive
+OPEN: Final = (MESSAGES, DELAYED, PARKED, DEAD)  # every job table except the archive
 PLACES: Final = (*OPEN, DONE)
 STATES: Final = {
-    "ready": LINE,
-    "running": LINE,
+    "ready": MESSAGES,
+    "running": MESSAGES,
     "delayed": DELAYED,
     "parked": PARKED,
     "succeeded": DONE,
@@ -37,13 +37,13 @@ STATES: Final = {
     "skipped": DONE,
     "dead": DEAD,
 }
-NEWEST_OF_ALL: Final = 2**63 - 1
-MOST_JOBS: Final = 50
-REACH: Final = 10_000  # rows scanned per table for filters that have no index
+MAX_JOB_ID: Final = 2**63 - 1
+MAX_PAGE_SIZE: Final = 50
+MAX_SCANNED_ROWS: Final = 10_000  # rows scanned per table for filters that have no index
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Job:
+class ListedJob:
     """
     One row of a job list, with the fields needed to describe the job's status.
 
@@ -81,7 +81,7 @@ class Job:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Look:
+class SearchResult:
     """The result of a search: the matching ids in descending order, and the highest id that was not scanned (`unseen`)."""
 
     ids: Sequence[int] = ()
@@ -92,7 +92,7 @@ class Look:
 class Page:
     """A page of jobs, newest first. Pass `next` as `before` to get the next page; it is None on the last page."""
 
-    jobs: Sequence[Job]
+    jobs: Sequence[ListedJob]
     next: int | None
 
 
@@ -144,7 +144,7 @@ class JobDetails:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AtKey:
+class KeyUsers:
     """The ids of the jobs and batches that hold or wait for one concurrency or uniqueness key."""
 
     parked: tuple[int, ...] = ()
@@ -159,7 +159,7 @@ class AtKey:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Counts:
+class JobCounts:
     """The number of jobs in each state. Each count is capped separately."""
 
     ready: Count
@@ -171,14 +171,18 @@ class Counts:
     finished: Count
 
 
-def newest(places: Sequence[str], limit: int, below: int = NEWEST_OF_ALL) -> Look:
+def newest(places: Sequence[str], limit: int, below: int = MAX_JOB_ID) -> SearchResult:
     """Find the newest `limit` jobs in these tables (`places`) whose ids are less than `below`."""
     return _search(_states_of(places), limit=limit, reach=limit, within=below)
 
 
-def named(text: str, places: Sequence[str], limit: int, reach: int, below: int = NEWEST_OF_ALL) -> Look:
+def named(text: str, places: Sequence[str], limit: int, reach: int, below: int = MAX_JOB_ID) -> SearchResult:
     """Find jobs whose task path or topic contains `text`, among the newest `reach` jobs of each table."""
-    return Look() if "\x00" in text else _search(_states_of(places), limit=limit, reach=reach, below=below, text=text)
+    return (
+        SearchResult()
+        if "\x00" in text
+        else _search(_states_of(places), limit=limit, reach=reach, below=below, text=text)
+    )
 
 
 def page(
@@ -186,8 +190,8 @@ def page(
     *,
     queue: str = "",
     text: str = "",
-    before: int = NEWEST_OF_ALL,
-    most: int = MOST_JOBS,
+    before: int = MAX_JOB_ID,
+    most: int = MAX_PAGE_SIZE,
 ) -> Page:
     """
     Return the newest jobs in these states with ids below `before`. `text` filters by task path or topic.
@@ -202,7 +206,7 @@ def page(
     running = queue_stats.running_ids() if wanted == ["running"] else None
     if running is not None:
         before = min(before, max(running, default=0) + 1)
-    reach = REACH if filtered else most + 1
+    reach = MAX_SCANNED_ROWS if filtered else most + 1
     found = _search(wanted, limit=most + 1, reach=reach, within=before, queue=queue, text=text, among=running)
     ids = [id for id in found.ids if found.unseen is None or id > found.unseen]
     listed = [job for job in jobs(ids[:most], places) if job.state in wanted] if ids else []
@@ -211,14 +215,14 @@ def page(
     return Page(jobs=listed, next=None if found.unseen is None else found.unseen + 1)
 
 
-def at_key(key: str, limit: int) -> AtKey:
+def at_key(key: str, limit: int) -> KeyUsers:
     """Return the jobs and batches that use a key, up to `limit` of each kind. `key` can be the original or stored form."""
-    if why_unusable(key):
-        return AtKey()
+    if key_problem(key):
+        return KeyUsers()
     found: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
     for how, id in stats_sql.AT_KEYS.tuples(keys=sorted({key, stored(key)}), limit=limit):
         found[how].append(id)
-    return AtKey(
+    return KeyUsers(
         parked=tuple(found["parked"]),
         slots=tuple(found["slot"]),
         locks=tuple(found["lock"]),
@@ -226,9 +230,9 @@ def at_key(key: str, limit: int) -> AtKey:
     )
 
 
-def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[Job]:
+def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[ListedJob]:
     """Return the jobs with these ids, highest id first. Jobs outside the tables named in `places` are omitted."""
-    return [Job(**row._asdict()) for row in stats_sql.JOBS.rows(ids=list(ids), places=list(places))]
+    return [ListedJob(**row._asdict()) for row in stats_sql.JOBS.rows(ids=list(ids), places=list(places))]
 
 
 def job(id: int) -> JobDetails | None:
@@ -237,12 +241,12 @@ def job(id: int) -> JobDetails | None:
     return None if row is None else JobDetails(**row._asdict())
 
 
-def counts() -> Counts:
+def counts() -> JobCounts:
     """Return the number of jobs in each state."""
     of_queues = queue_stats.totals(queue_stats.queues())
     retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
-    row = stats_sql.COUNTS.row(limit=LIMIT)
-    return Counts(
+    row = stats_sql.COUNTS.row(limit=MAX_COUNT)
+    return JobCounts(
         ready=of_queues.ready,
         running=of_queues.running,
         delayed=of_queues.delayed,
@@ -254,7 +258,7 @@ def counts() -> Counts:
 
 
 def _count(number: int) -> Count:
-    return Count(min(number, LIMIT), number > LIMIT)
+    return Count(min(number, MAX_COUNT), number > MAX_COUNT)
 
 
 def _states_of(places: Sequence[str]) -> list[str]:
@@ -270,12 +274,12 @@ def _search(
     *,
     limit: int,
     reach: int,
-    within: int = NEWEST_OF_ALL,
-    below: int = NEWEST_OF_ALL,
+    within: int = MAX_JOB_ID,
+    below: int = MAX_JOB_ID,
     queue: str = "",
     text: str = "",
     among: Sequence[int] | None = None,
-) -> Look:
+) -> SearchResult:
     """
     Find the ids of up to `limit` jobs that match the filters and have ids less than `below`.
 
@@ -292,4 +296,4 @@ def _search(
         text=text,
         limit=limit,
     )
-    return Look(ids=[row.id for row in rows if row.id is not None], unseen=rows[0].unseen)
+    return SearchResult(ids=[row.id for row in rows if row.id is not None], unseen=rows[0].unseen)

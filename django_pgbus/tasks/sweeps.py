@@ -13,20 +13,20 @@ from typing import Final
 
 from django_pgbus.batches import counts
 from django_pgbus.concurrency import parked, sql
-from django_pgbus.concurrency.sweeps import forget_semaphores, reap_slots
+from django_pgbus.concurrency.sweeps import delete_unused_semaphores, reap_slots
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres import retrying
-from django_pgbus.queues.sweeps import move_forgotten
+from django_pgbus.queues.sweeps import move_overdue
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.uniqueness.sweeps import reap_keys
 
-BATCH: Final = 500  # slots or batches per statement
-KEYS: Final = 1000  # keys per statement
+IDS_PER_PAGE: Final = 500  # slots or batches per statement
+KEYS_PER_PAGE: Final = 1000  # keys per statement
 MAX_PAGES: Final = 10  # pages of keys, slots or batches per sweep
 
 
-class GoOn:
+class PromotionSweep:
     """
     Unblocks jobs that should be able to run.
 
@@ -47,8 +47,8 @@ class GoOn:
         blocked_executions (skipping), uniqueness_keys, levels.
         """
         found = tasks_sql.ANY_WAITING.row(lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
-        count = move_forgotten() if found.delayed else 0
-        count += lifecycle.presume_dead(BATCH) if found.silent else 0
+        count = move_overdue() if found.delayed else 0
+        count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
         if found.parked:
             self._make_due()
             count += self._promote("semaphore") + self._promote("key")
@@ -62,10 +62,10 @@ class GoOn:
     def _promote(self, waits_for: str) -> int:
         count = 0
         for _ in range(MAX_PAGES):
-            keys = parked.waited_for(waits_for, self._after[waits_for], KEYS)
-            self._after[waits_for] = keys[-1] if len(keys) == KEYS else ""
+            keys = parked.awaited_keys(waits_for, self._after[waits_for], KEYS_PER_PAGE)
+            self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
             count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
-            if len(keys) < KEYS:
+            if len(keys) < KEYS_PER_PAGE:
                 break
         return count
 
@@ -114,7 +114,7 @@ class KeyReaper:
         return count
 
 
-class BatchEnder:
+class BatchFinisher:
     """Finishes batches that are still open although all their jobs have ended. Missing jobs are counted as failed."""
 
     def __init__(self) -> None:
@@ -128,8 +128,8 @@ class BatchEnder:
         """
         count = 0
         for _ in range(MAX_PAGES):
-            ids = counts.unfinished(self._after, BATCH)
-            self._after = ids[-1] if len(ids) == BATCH else 0
+            ids = counts.unfinished(self._after, IDS_PER_PAGE)
+            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
             count += lifecycle.finish_batches(ids) + lifecycle.repair_batches(ids)
             if not self._after:
                 break
@@ -142,12 +142,12 @@ def free_batch_keys() -> int:
 
     Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
     """
-    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS)]
+    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS_PER_PAGE)]
     lifecycle.let_in((), freed)
     return len(freed)
 
 
-class SemaphoreForgetter:
+class SemaphoreReaper:
     """Deletes the semaphores (one row per concurrency key) that no job holds or waits for."""
 
     def __init__(self) -> None:
@@ -162,6 +162,6 @@ class SemaphoreForgetter:
 
         Locks: semaphores (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """
-        self._after, count, locked = forget_semaphores(self._after)
+        self._after, count, locked = delete_unused_semaphores(self._after)
         lifecycle.let_in_after_commit(locked)
         return count

@@ -119,7 +119,7 @@ class PgbusTask(AnyTask):
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the task by path, as Django 6.1 does. Pickling the function would fail: its name refers to the task."""
         changes = {name: getattr(self, name) for name in ("priority", "backend", "queue_name", "run_after")}
-        return _found_again, (self.module_path, changes)
+        return _unpickle_task, (self.module_path, changes)
 
     def __copy__(self) -> PgbusTask:
         return self
@@ -145,7 +145,7 @@ def changed(task: AnyTask, **changes: Any) -> AnyTask:
     return unchecked(type(task), **{field.name: getattr(task, field.name) for field in fields(task)} | changes)
 
 
-def _found_again(path: str, changes: dict[str, Any]) -> AnyTask:
+def _unpickle_task(path: str, changes: dict[str, Any]) -> AnyTask:
     return changed(find_task(path), **changes)
 
 

@@ -23,7 +23,7 @@ from django_pgbus.queues.message import Delivery
 
 KEY: Final = "trace"  # the payload key that holds the headers
 # The most characters allowed in all header names and values together. W3C Baggage requires support for this size.
-MOST: Final = 8192
+MAX_HEADER_CHARACTERS: Final = 8192
 PART: Final = "tracing of a message"  # the `part` argument of `loop_failed` when a hook raises
 
 _START: Final = f',"{KEY}":'
@@ -90,7 +90,7 @@ hooks: tuple[Hook, ...] = ()
 def register(hook: Hook) -> None:
     """Add a hook. Its context managers are nested inside those of the hooks that were registered earlier."""
     global hooks
-    _announced.clear()
+    _reported_errors.clear()
     hooks = (*hooks, hook)
 
 
@@ -102,20 +102,20 @@ def unregister(hook: Hook) -> None:
 
 # --- calling the hooks ----------------------------------------------------------------------------
 
-About = TypeVar("About", bound=Sending | Running)
+SpanInfo = TypeVar("SpanInfo", bound=Sending | Running)
 
 
-class Around(Generic[About]):
+class HookStack(Generic[SpanInfo]):
     """Enters the context managers of all hooks in order and exits them in reverse. A failing hook is skipped."""
 
     __slots__ = ("_about", "_entered", "_factories")
 
-    def __init__(self, about: About, factories: list[Callable[[About], AbstractContextManager[Any]]]) -> None:
+    def __init__(self, about: SpanInfo, factories: list[Callable[[SpanInfo], AbstractContextManager[Any]]]) -> None:
         self._about = about
         self._factories = factories
         self._entered: list[AbstractContextManager[Any]] = []
 
-    def __enter__(self) -> About:
+    def __enter__(self) -> SpanInfo:
         for factory in self._factories:
             try:
                 manager = factory(self._about)
@@ -137,17 +137,17 @@ class Around(Generic[About]):
                 _report_hook_error(error)
 
 
-def sending(about: Sending) -> Around[Sending]:
+def sending(about: Sending) -> HookStack[Sending]:
     """Return a context manager that applies the `sends` hooks to an enqueue or publish."""
-    return Around(about, [hook.sends for hook in hooks if hook.sends is not None])
+    return HookStack(about, [hook.sends for hook in hooks if hook.sends is not None])
 
 
-def running(about: Running) -> Around[Running]:
+def running(about: Running) -> HookStack[Running]:
     """Return a context manager that applies the `runs` hooks to a run."""
-    return Around(about, [hook.runs for hook in hooks if hook.runs is not None])
+    return HookStack(about, [hook.runs for hook in hooks if hook.runs is not None])
 
 
-def running_delivery(delivery: Delivery) -> Around[Running]:
+def running_delivery(delivery: Delivery) -> HookStack[Running]:
     """Return a context manager that applies the `runs` hooks to the run of a claimed job."""
     topic, _, group = (delivery.topic or "").partition("/")  # STREAM/GROUP for a stream entry that runs as a job
     about = Running(
@@ -166,13 +166,13 @@ def running_delivery(delivery: Delivery) -> Around[Running]:
     return running(about)
 
 
-_announced: set[type[BaseException]] = set()
+_reported_errors: set[type[BaseException]] = set()
 
 
 def _report_hook_error(error: BaseException) -> None:
     """Report a hook's exception once per exception class, since a broken hook would fail for every job."""
-    if type(error) not in _announced:
-        _announced.add(type(error))
+    if type(error) not in _reported_errors:
+        _reported_errors.add(type(error))
         signals.loop_failed.send_robust(sender=None, part=PART, exception=error)
 
 
@@ -182,7 +182,7 @@ def _report_hook_error(error: BaseException) -> None:
 def kept(headers: Mapping[str, str]) -> dict[str, str]:
     """Return the headers that can be stored: those in printable ASCII that fit within the size limit."""
     found: dict[str, str] = {}
-    remaining = MOST
+    remaining = MAX_HEADER_CHARACTERS
     for name, value in headers.items():
         if _is_printable_ascii(name) and _is_printable_ascii(value) and len(name) + len(value) <= remaining:
             found[name] = value

@@ -120,13 +120,13 @@ def _waiting() -> str:
     waiting = enqueued()
     if not waiting:
         return " No jobs are waiting."
-    lines = [_line(result) for result in waiting[:MAX_LISTED]]
+    lines = [_format_job(result) for result in waiting[:MAX_LISTED]]
     if len(waiting) > MAX_LISTED:
         lines.append(f"and {len(waiting) - MAX_LISTED} more")
     return "".join(f"\n    {line}" for line in ["Waiting:", *lines])
 
 
-def _line(result: AnyTaskResult) -> str:
+def _format_job(result: AnyTaskResult) -> str:
     args, kwargs = masked(result.task, result.args, result.kwargs)
     given = [*map(repr, args), *(f"{name}={value!r}" for name, value in kwargs.items())]
     return f"{result.task.module_path}({', '.join(given)}) in queue {result.task.queue_name!r}"

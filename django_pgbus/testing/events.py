@@ -13,7 +13,7 @@ from django_pgbus.conf import ANY_EVENT_QUEUE
 from django_pgbus.events import handlers, subscriptions
 from django_pgbus.events.event import Event
 from django_pgbus.events.handlers import Handler, event_queue
-from django_pgbus.events.running import event_of, opened
+from django_pgbus.events.running import decode_event, event_of
 from django_pgbus.events.topics import compiled, matches
 from django_pgbus.queues.message import Delivery
 from django_pgbus.streams.consuming.running import entry_in
@@ -24,7 +24,7 @@ from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
 from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.inline import run_all
-from django_pgbus.worker.config import Capsule
+from django_pgbus.worker.config import QueueGroupSpec
 
 MAX_LISTED: Final = 10
 
@@ -66,7 +66,7 @@ def deliver_published(
     run_enqueued().
     """
     names = (queues,) if isinstance(queues, str) else (ANY_EVENT_QUEUE,) if queues is None else tuple(queues)
-    wanted = Capsule(queues=tuple(f"@{name.removeprefix('@')}" for name in names), threads=1)
+    wanted = QueueGroupSpec(queues=tuple(f"@{name.removeprefix('@')}" for name in names), threads=1)
     return [
         Delivered(handler=delivery.task, event=_subject_of(delivery), error=error)
         for delivery, error in run_all(
@@ -93,7 +93,7 @@ def published(pattern: str = "#") -> list[Event]:
     found: dict[Any, Event] = {}
     for row in sql.PUBLISHED.rows():
         if row.event_id not in found and matches(pattern, row.topic):
-            body, headers = opened(row.payload)
+            body, headers = decode_event(row.payload)
             found[row.event_id] = Event(
                 id=row.event_id,
                 topic=row.topic,

@@ -18,14 +18,14 @@ from django_pgbus.batches import counts
 from django_pgbus.concurrency import sql as limits_sql
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.queues import sql as queues_sql
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.tasks.execution.executor import Executor, Outcome, Run
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
-from django_pgbus.worker.config import Capsule
+from django_pgbus.worker.config import QueueGroupSpec
 
 T = TypeVar("T")
 MAX_BATCHES: Final = 1000
@@ -79,7 +79,7 @@ async def arun_enqueued(
 
 
 def run_all(
-    wanted: Capsule, caller: str, *, include_delayed: bool, limit: int, raise_failures: bool
+    wanted: QueueGroupSpec, caller: str, *, include_delayed: bool, limit: int, raise_failures: bool
 ) -> Iterator[tuple[Delivery, BaseException | None]]:
     """Run the jobs in these queues until none is left. Yield each claimed job with the exception it raised, or None."""
     executor = _InlineExecutor()
@@ -103,14 +103,14 @@ def run_all(
         yield delivery, error
 
 
-def _task_queues(queues: str | Sequence[str] | None) -> Capsule:
+def _task_queues(queues: str | Sequence[str] | None) -> QueueGroupSpec:
     names = (queues,) if isinstance(queues, str) else (ANY_QUEUE,) if queues is None else tuple(queues)
     if events := [name for name in names if name.startswith(EVENT_QUEUE)]:
         raise ValueError(f"{events[0]!r} holds events, not tasks. Use deliver_published() to run their handlers.")
-    return Capsule(queues=names, threads=1)
+    return QueueGroupSpec(queues=names, threads=1)
 
 
-def _claim_next(wanted: Capsule, worker: uuid.UUID) -> Delivery | None:
+def _claim_next(wanted: QueueGroupSpec, worker: uuid.UUID) -> Delivery | None:
     """
     Claim the job that a single-threaded worker would run next, or return None.
 
@@ -127,11 +127,11 @@ def _claim_next(wanted: Capsule, worker: uuid.UUID) -> Delivery | None:
     )
     if not levels:
         return None
-    claimed = lifecycle.claim(Line(), levels, 1, worker, get_settings().VISIBILITY_TIMEOUT)
+    claimed = lifecycle.claim(Claimer(), levels, 1, worker, get_settings().VISIBILITY_TIMEOUT)
     return claimed[0] if claimed else None
 
 
-def _move_due_jobs(wanted: Capsule, *, include_delayed: bool) -> bool:
+def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:
     """
     Move due jobs to their queues, and with `include_delayed` also the next job that will be due.
 
@@ -154,7 +154,7 @@ def _promote_and_finish_batches() -> None:
     """Finish the batches whose jobs have all ended, and queue waiting jobs whose slot or uniqueness key is free."""
     if batches := counts.unfinished(0, MAX_BATCHES):
         lifecycle.finish_batches(batches)
-    if waited_for := sql.WAITED_FOR.rows():
+    if waited_for := sql.AWAITED_KEYS.rows():
         semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
         lifecycle.let_in(semaphores, keys)
 
@@ -167,45 +167,45 @@ class _InlineExecutor(Executor):
 
     def __init__(self) -> None:
         self.worker = uuid.uuid4()
-        super().__init__(worker=str(self.worker), watch=Watch())
+        super().__init__(worker=str(self.worker), watch=TimeoutWatch())
         self._raised: BaseException | None = None
 
     def run_and_settle(self, delivery: Delivery) -> BaseException | None:
         """Run one claimed job and store its outcome. Return the exception that failed the attempt, or None."""
         self._raised = None
         prepared: Any = self.prepare(delivery)
-        outcome: Outcome = prepared.sync() if isinstance(prepared, Run) else prepared
+        outcome: Outcome = prepared.sync() if isinstance(prepared, JobRun) else prepared
         match outcome:
             case outcomes.Success():
                 lifecycle.succeed([outcome], time.monotonic())
-            case outcomes.PutOff():
+            case outcomes.Rescheduled():
                 lifecycle.put_off([outcome], time.monotonic())
-            case outcomes.GaveUp():
+            case outcomes.DeadLettered():
                 lifecycle.give_up([outcome], time.monotonic())
         return self._raised
 
-    def _call(self, run: Run) -> Any:
+    def _call(self, run: JobRun) -> Any:
         function = run.runnable.func
         if run.runnable.is_async:
             # async_to_sync runs the task's ORM calls in this thread, so they use the test's connections.
             function = async_to_sync(function)
         positional = run.runnable.positional(run.call)
-        return kept_apart(lambda: function(*positional, **run.call.kwargs))
+        return call_in_savepoints(lambda: function(*positional, **run.call.kwargs))
 
-    def _failed(self, run: Run, error: BaseException, limit: int) -> Outcome:
+    def _failed(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
         origin = error.__traceback__
         outcome = super()._failed(run, error, limit)
         self._raised = error.with_traceback(origin)
         return outcome
 
     @staticmethod
-    def _settled_before(run: Run) -> bool:
+    def _settled_before(run: JobRun) -> bool:
         # Inside a transaction, skip the check for whether the commit succeeded. It reconnects to the database, which
         # would destroy the test's transaction.
         return not connections[database()].in_atomic_block and Executor._settled_before(run)
 
 
-def kept_apart(call: Callable[[], T]) -> T:
+def call_in_savepoints(call: Callable[[], T]) -> T:
     """
     Run `call` inside a savepoint of each open transaction, so that an SQL error cannot break the test's transactions.
 

@@ -71,7 +71,7 @@ PAUSED = Statement(
 
 # The concurrency and uniqueness keys that jobs wait for. Such jobs are normally queued by an on_commit hook, but a
 # TestCase never commits, so run_enqueued() must queue them itself.
-WAITED_FOR = Statement(
+AWAITED_KEYS = Statement(
     sql="""
     SELECT DISTINCT parked.waits_for, parked.key
     FROM pgbus_blocked_executions AS parked

@@ -27,11 +27,11 @@ from django_pgbus.streams.consuming import handling, keys, leases, retries, rout
 from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.streams.consuming.leases import GroupId, Range
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import Alone, RetryOutcome
+from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.streams.stream import Stream
 from django_pgbus.tasks.discovery import autodiscover
 from django_pgbus.testing import sql
-from django_pgbus.testing.inline import kept_apart
+from django_pgbus.testing.inline import call_in_savepoints
 
 # How long to wait before checking again whether another consumer has released the ordering keys that the entries need.
 KEY_POLL_SECONDS: Final = 0.02
@@ -159,7 +159,7 @@ class _InlineGroup:
         """
         system = str(streams_sql.SESSION.row().system) if _in_atomic_block() else check_session()
         (row,) = groups.probe([self.group.id], system)
-        if reason := groups.why_refused(self.consumer.name, row):
+        if reason := groups.halt_reason(self.consumer.name, row):
             raise ConsumeRefused(f"{self.consumer.name}: {reason}")
         self.fence.head = max(self.fence.head, row.head)
         self.fence.settled = max(self.fence.settled, row.head if _in_atomic_block() else row.settled_head)
@@ -167,10 +167,10 @@ class _InlineGroup:
         if _in_atomic_block():
             self.fence.passable = self.fence.settled
         else:
-            leases.may_pass(self.group, self.fence)
+            leases.may_pass_gaps(self.group, self.fence)
         return row, system
 
-    def _claim_retry(self) -> Alone | None:
+    def _claim_retry(self) -> RetryEntry | None:
         if self.include_delayed:
             sql.MAKE_ENTRIES_DUE.count(group=self.group.id)
         found = retry_entries.claim(self.group, limit=1, token=uuid.uuid4(), lease=get_settings().VISIBILITY_TIMEOUT)
@@ -184,9 +184,9 @@ class _InlineGroup:
             leases.commit(held.token, handled.failures)
         self._record(handled, len(held.rows))
 
-    def _handle_retry(self, retry: Alone) -> None:
-        outcome = retries.handle_alone(self._wrapped_consumer(), retry, CONTROL)
-        if isinstance(outcome, handling.Handled):
+    def _handle_retry(self, retry: RetryEntry) -> None:
+        outcome = retries.handle_retry(self._wrapped_consumer(), retry, CONTROL)
+        if isinstance(outcome, handling.RangeOutcome):
             return self._record(outcome, len(retry.backlog))
         self.handled += outcome == RetryOutcome.DONE
         self._count(1)
@@ -194,7 +194,7 @@ class _InlineGroup:
             None if outcome in {RetryOutcome.DONE, RetryOutcome.WAITING} else self._raise([(retry.position, outcome)])
         )
 
-    def _record(self, handled: handling.Handled, entries: int) -> None:
+    def _record(self, handled: handling.RangeOutcome, entries: int) -> None:
         self.handled += handled.entries
         self._count(entries)
         self._raise([(failure.position, failure.exception) for failure in handled.failures if failure.attempts])
@@ -208,7 +208,7 @@ class _InlineGroup:
 
         def wrapper(argument: Any) -> Any:
             try:
-                return kept_apart(lambda: func(argument))
+                return call_in_savepoints(lambda: func(argument))
             except BaseException as error:
                 entries = argument if isinstance(argument, list) else [argument]
                 if len(entries) == 1:
@@ -245,7 +245,7 @@ class _InlineGroup:
         row, system = self._probe()
         seen: list[Any] = []
         with transaction.atomic(using=database()):
-            moved = routing.route_here(
+            moved = routing.route_in_transaction(
                 self._recording_consumer(seen), self.group, self.fence, row.claimed, system=system
             )
         self.handled += sum(queue is not None for queue in seen)
@@ -284,7 +284,7 @@ class _InlineControl:
         time.sleep(KEY_POLL_SECONDS)
         return True
 
-    def limited(self, held: Range | Alone, timeout: float | None) -> AbstractContextManager[None]:
+    def limited(self, held: Range | RetryEntry, timeout: float | None) -> AbstractContextManager[None]:
         """Return a context manager that does nothing, because timeouts are not enforced in tests."""
         return nullcontext()
 

@@ -10,7 +10,7 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.uniqueness import sql
 
 
-class Wanted(NamedTuple):
+class KeyRequest(NamedTuple):
     """A request for the uniqueness key that a claimed job needs before it can run."""
 
     key: str
@@ -28,7 +28,7 @@ class KeyHolder(NamedTuple):
     delivery: int | None  # None if the key is reserved for a job that has not started yet
 
 
-def take(wanted: Iterable[Wanted]) -> set[int]:
+def take(wanted: Iterable[KeyRequest]) -> set[int]:
     """
     Take the keys for jobs that are about to run, and return the ids of the jobs that got their key.
 
@@ -88,18 +88,20 @@ def holders(keys: Sequence[str]) -> dict[str, int]:
     return dict(sql.HOLDERS.tuples(keys=list(keys)))
 
 
-def silent(keys: Sequence[str], lease: float) -> list[KeyHolder]:
+def expired_holders(keys: Sequence[str], lease: float) -> list[KeyHolder]:
     """Return the jobs that hold one of these `while_executing` keys without a valid lease, and so can lose it."""
-    return [KeyHolder(*row) for row in sql.SILENT.tuples(keys=list(keys), lease=f"{lease} seconds")] if keys else []
+    return (
+        [KeyHolder(*row) for row in sql.FIND_EXPIRED.tuples(keys=list(keys), lease=f"{lease} seconds")] if keys else []
+    )
 
 
-def take_away(expired: Sequence[KeyHolder]) -> list[str]:
+def revoke(expired: Sequence[KeyHolder]) -> list[str]:
     """Free the keys of runs that have lost their lease, and return the freed keys. Locks: uniqueness_keys."""
     if not expired:
         return []
     return [
         key
-        for (key,) in sql.TAKE_AWAY.tuples(
+        for (key,) in sql.REVOKE.tuples(
             keys=[holder.key for holder in expired],
             ids=[holder.message for holder in expired],
             deliveries=[holder.delivery for holder in expired],

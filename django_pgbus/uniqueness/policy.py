@@ -33,7 +33,7 @@ class Unique:
     on_conflict: OnConflict = "reject"
 
 
-def problem_of(unique: Unique) -> str | None:
+def validation_error(unique: Unique) -> str | None:
     """Return an error message if the uniqueness rule is invalid, or None if it is valid."""
     key: Any = unique.key
     if key is not None and not callable(key):

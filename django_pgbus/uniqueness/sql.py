@@ -88,7 +88,7 @@ RESERVE = Statement(
 
 # Find `while_executing` keys whose run has no valid lease: the job was deleted, requeued or claimed again, or its lease
 # expired. A reservation stays valid for one lease period, provided that its job exists and its queue is not paused.
-SILENT = Statement(
+FIND_EXPIRED = Statement(
     sql="""
     SELECT held.key, held.message_id, held.delivery
     FROM pgbus_uniqueness_keys AS held
@@ -119,9 +119,9 @@ SILENT = Statement(
     """
 )
 
-# Free the keys that SILENT found. The caller has already locked the jobs, so their leases cannot be renewed. As a
+# Free the keys that FIND_EXPIRED found. The caller has already locked the jobs, so their leases cannot be renewed. As a
 # safeguard, this statement checks the leases again.
-TAKE_AWAY = Statement(
+REVOKE = Statement(
     sql="""
     WITH mine AS (
         SELECT held.key

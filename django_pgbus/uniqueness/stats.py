@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from django_pgbus.postgres.keys import stored, why_unusable
+from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.uniqueness import stats_sql
 
-LIMIT: Final = 1_000_000
-REACH: Final = 100_000  # a smaller `limit` for `total()`, for callers that need a fast answer
+MAX_COUNT: Final = 1_000_000
+QUICK_COUNT_LIMIT: Final = 100_000  # a smaller `limit` for `total()`, for callers that need a fast answer
 MAX_KEYS: Final = 100
 UNTIL_FINISHED: Final = "until_finished"
 
@@ -49,7 +49,7 @@ class LockStats:
 
 def total(limit: int | None = None) -> Count:
     """Return the number of held keys. Counting stops at `limit`."""
-    most = LIMIT if limit is None else limit
+    most = MAX_COUNT if limit is None else limit
     number = stats_sql.TOTAL.row(limit=most).number
     return Count(min(number, most), number > most)
 
@@ -59,7 +59,7 @@ def locks(search: str = "", most: int = MAX_KEYS) -> list[LockStats]:
     if not search:
         wanted = [row.key for row in stats_sql.OLDEST.rows(most=most)]
     else:
-        wanted = [] if why_unusable(search) else [search, stored(search)]
+        wanted = [] if key_problem(search) else [search, stored(search)]
     return [_lock(row) for row in stats_sql.KEYS.rows(keys=wanted)]
 
 

@@ -18,7 +18,7 @@ from django.utils.module_loading import import_string
 
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.console import log_to_stderr
-from django_pgbus.worker.shutdown import ShutdownStage, demands
+from django_pgbus.worker.shutdown import ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.child import MAIN
 
 DRAIN_SECONDS: Final = 3.0
@@ -48,8 +48,8 @@ def _drain() -> None:
     """Stop the worker. This must happen before the interpreter shuts down, because no thread can be started after that."""
     deadline = time.monotonic() + DRAIN_SECONDS
     for thread in _serving:
-        demands().ask(ShutdownStage.DRAIN)
+        shutdown_requests().ask(ShutdownStage.DRAIN)
         thread.join(max(0.0, deadline - time.monotonic()) * 0.7)
         if thread.is_alive():
-            demands().ask(ShutdownStage.NOW)
+            shutdown_requests().ask(ShutdownStage.NOW)
             thread.join(max(0.0, deadline - time.monotonic()))

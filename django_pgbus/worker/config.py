@@ -30,7 +30,7 @@ MINIMUMS: Final = {"lease": 0.1, "beat": 0.01, "poll": 0.01, "grace": 0, "max_jo
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Capsule:
+class QueueGroupSpec:
     """One `;`-separated part of `--queues`: queue patterns, and the number of threads dedicated to them."""
 
     queues: tuple[str, ...]
@@ -74,7 +74,7 @@ class Capsule:
 class ProcessPlan:
     """The configuration of one worker process. Times are in seconds and memory is in bytes. It must be picklable."""
 
-    capsules: tuple[Capsule, ...]
+    queue_groups: tuple[QueueGroupSpec, ...]
     database: str
     lease: float
     beat: float
@@ -97,7 +97,7 @@ class ProcessPlan:
                 raise ValueError(
                     f"{name.replace('_', ' ')} must be a finite number of at least {low:g}, got {value!r}."
                 )
-        if not self.capsules and not self.streams:
+        if not self.queue_groups and not self.streams:
             raise ValueError("A worker needs at least one queue or stream. Use '*' for all task queues.")
         if self.burst and self.reload:
             raise ValueError("--burst and --reload cannot be combined: drop --burst or --reload.")
@@ -109,12 +109,12 @@ class ProcessPlan:
     @property
     def threads(self) -> int:
         """Return the total number of job threads in this process."""
-        return sum(group.threads for group in self.capsules)
+        return sum(group.threads for group in self.queue_groups)
 
     @property
     def queues_text(self) -> str:
         """Return the queue groups in the syntax of `--queues`, which `parse_queues` accepts."""
-        return "; ".join(str(group) for group in self.capsules)
+        return "; ".join(str(group) for group in self.queue_groups)
 
     def follows(self, name: str) -> bool:
         """Return whether this process runs the consumer group `name`, given as STREAM/GROUP."""
@@ -130,7 +130,7 @@ class ProcessPlan:
 
     def serves(self, queue: str) -> bool:
         """Return whether any queue group serves `queue`."""
-        return any(group.serves(queue) for group in self.capsules)
+        return any(group.serves(queue) for group in self.queue_groups)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -189,7 +189,7 @@ def make_plan(
     if health is None and settings.HEALTH_PORT is not None:
         health = ("", settings.HEALTH_PORT)
     process = ProcessPlan(
-        capsules=()
+        queue_groups=()
         if streams_only
         else parse_queues(
             settings.QUEUES if queues is None else queues,
@@ -214,14 +214,14 @@ def make_plan(
     return WorkerPlan(process=process, name=name or socket.gethostname()[:63], processes=processes, health=health)
 
 
-def parse_queues(text: str, *, threads: int, excluded: str = "") -> tuple[Capsule, ...]:
+def parse_queues(text: str, *, threads: int, excluded: str = "") -> tuple[QueueGroupSpec, ...]:
     """
     Parse a `--queues` value into queue groups. Raise ValueError if it is invalid.
 
     `threads` applies to groups without a thread count. The queues in `excluded` are excluded from every group.
     """
     always_excluded = tuple(_pattern(name) for name in _names(excluded))
-    capsules = []
+    queue_groups = []
     for part in text.split(";"):
         if not part.strip():
             continue
@@ -236,19 +236,19 @@ def parse_queues(text: str, *, threads: int, excluded: str = "") -> tuple[Capsul
             chosen.append(pattern)
         if not queues:
             raise ValueError(f"Queue group {part.strip()!r} names no queue. Use '*' for all task queues.")
-        capsules.append(
-            Capsule(
+        queue_groups.append(
+            QueueGroupSpec(
                 queues=tuple(queues),
                 threads=_threads(number, part) if colon else threads,
                 excluded=tuple(dict.fromkeys(exclusions)),
             )
         )
-    if not capsules:
+    if not queue_groups:
         raise ValueError("Expected at least one queue name. Use '*' for all task queues.")
-    for group in capsules:
+    for group in queue_groups:
         if any(all(_covers(exclusion, pattern) for pattern in group.queues) for exclusion in group.excluded):
             raise ValueError(f"Queue group {str(group)!r} excludes every queue that it names.")
-    return tuple(capsules)
+    return tuple(queue_groups)
 
 
 def parse_streams(text: str) -> tuple[str, ...]:

@@ -47,9 +47,9 @@ def announce_start(plan: WorkerPlan) -> None:
         name=plan.name,
         version=__version__,
         database=_database_label(process.database),
-        queues="; ".join(str(group).rpartition(": ")[0] for group in process.capsules),
+        queues="; ".join(str(group).rpartition(": ")[0] for group in process.queue_groups),
         streams=", ".join(process.streams),
-        threads="+".join(str(group.threads) for group in process.capsules),
+        threads="+".join(str(group.threads) for group in process.queue_groups),
         processes=plan.processes,
     )
 

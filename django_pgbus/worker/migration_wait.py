@@ -19,7 +19,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import is_refusal
-from django_pgbus.worker.shutdown import Demands, ShutdownStage
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 
 MAX_WAIT_SECONDS: Final = 60.0
 POLL_SECONDS: Final = 1.0
@@ -79,7 +79,7 @@ def missing_privileges() -> list[str]:
         return [f"{row.privileges} on {row.name}" for row in MISSING_PRIVILEGES.rows()]
 
 
-def wait_for_migrations(shutdown: Demands, *, seconds: float = MAX_WAIT_SECONDS) -> list[str]:
+def wait_for_migrations(shutdown: ShutdownRequests, *, seconds: float = MAX_WAIT_SECONDS) -> list[str]:
     """
     Wait up to `seconds` for the pgbus migrations to be applied, and return those that are still missing.
 

@@ -18,22 +18,22 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.events import handlers, subscriptions
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.schedules import registry as schedules
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks.execution.executor import Executor, Outcome
-from django_pgbus.tasks.execution.timeouts import Held as Leased
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.tasks.outcomes import PutOff
+from django_pgbus.tasks.execution.timeouts import LeasedWork as Leased
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.outcomes import Rescheduled
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now
 from django_pgbus.worker.ipc.parent_watch import watch_supervisor
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.reports import Reports
-from django_pgbus.worker.ipc.scoreboard import Board, places_for
+from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
 from django_pgbus.worker.loops.base import Loop
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
@@ -46,7 +46,7 @@ from django_pgbus.worker.loops.scheduler import Scheduler
 from django_pgbus.worker.loops.streams import StreamLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
-from django_pgbus.worker.shutdown import Demands, Level, demands
+from django_pgbus.worker.shutdown import Level, ShutdownRequests, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
 
 RECYCLE_CHECK_SECONDS: Final = 1.0
@@ -59,7 +59,7 @@ DRAIN_TIMEOUT_SECONDS: Final = 2.0
 
 def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, reports: Reports | None, name: str) -> int:
     """Run a worker process and return its exit code. `supervisor/exit_codes.py` lists the codes."""
-    shutdown = demands()
+    shutdown = shutdown_requests()
     if reports is not None:
         shutdown.install(supervised=True)
     watch_supervisor(lambda: shutdown.ask(Level.DRAIN))
@@ -79,7 +79,7 @@ class WorkerProcess:
         supervisor: uuid.UUID | None,
         reports: Reports | None,
         name: str,
-        shutdown: Demands,
+        shutdown: ShutdownRequests,
         schedules_in_code: Sequence[Definition] = (),
     ) -> None:
         self._plan = plan
@@ -89,13 +89,13 @@ class WorkerProcess:
         self._began = time.monotonic()
         self._spread = random.random()  # noqa: S311
         self._stuck: Leased | None = None
-        self._held = Held()
-        self._watch = Watch(reports.vitals if reports else None)
+        self._held = HeldDeliveries()
+        self._watch = TimeoutWatch(reports.vitals if reports else None)
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._on_settled, plan.beat)
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._wake_deadline_loop)
-        board = (reports and reports.board) or Board.private([spec.threads for spec in plan.capsules])
-        first_cells = accumulate((places_for(spec.threads) for spec in plan.capsules), initial=0)
+        board = (reports and reports.board) or Scoreboard.private([spec.threads for spec in plan.queue_groups])
+        first_cells = accumulate((cells_for(spec.threads) for spec in plan.queue_groups), initial=0)
         self._groups = [
             QueueGroup(
                 spec,
@@ -107,14 +107,14 @@ class WorkerProcess:
                 board,
                 first,
             )
-            for number, (spec, first) in enumerate(zip(plan.capsules, first_cells, strict=False))
+            for number, (spec, first) in enumerate(zip(plan.queue_groups, first_cells, strict=False))
         ]
         board.open()
         self._fetch_loop = FetchLoop(
             plan=plan,
             worker=worker,
             held=self._held,
-            capsules=self._groups,
+            queue_groups=self._groups,
             reporter=self._reporter,
             stop_run=self._stop_run,
             declare=self._declare if plan.declares else lambda: 0,
@@ -308,7 +308,7 @@ class WorkerProcess:
         return count
 
     def _on_outcome(self, outcome: Outcome) -> None:
-        if isinstance(outcome, PutOff):
+        if isinstance(outcome, Rescheduled):
             self._fetch_loop.due_in(outcome.delay)
         self._completer.put(outcome)
 

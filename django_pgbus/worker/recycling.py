@@ -10,7 +10,7 @@ from typing import Final
 from django_pgbus.worker.config import ProcessPlan
 
 # Shorten the age limit by up to this fraction, so that processes that started together do not all exit together.
-SPREAD: Final = 0.1
+JITTER: Final = 0.1
 
 
 def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, spread: float = 0.0) -> str | None:
@@ -24,7 +24,7 @@ def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, 
         return f"{jobs} jobs done"
     if plan.max_memory is not None and memory >= plan.max_memory:
         return f"{memory / (1 << 20):.0f} MiB of memory in use"
-    if plan.max_age is not None and age >= plan.max_age * (1 - SPREAD * spread):
+    if plan.max_age is not None and age >= plan.max_age * (1 - JITTER * spread):
         return f"{age:.0f} s old"
     return None
 

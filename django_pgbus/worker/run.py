@@ -14,7 +14,7 @@ from django_pgbus.postgres.retrying import is_refusal
 from django_pgbus.worker import autoreload, console, django_setup, under_test
 from django_pgbus.worker.config import WorkerPlan
 from django_pgbus.worker.migration_wait import missing_privileges, wait_for_migrations
-from django_pgbus.worker.shutdown import Demands, ShutdownStage, demands
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.http_health import HealthServer
 from django_pgbus.worker.supervisor.start_failures import StartFailures
 from django_pgbus.worker.supervisor.supervisor import Supervisor
@@ -40,7 +40,7 @@ def work(plan: WorkerPlan) -> int:
     if plan.process.reload:
         return autoreload.work(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=described))
-    shutdown = demands()
+    shutdown = shutdown_requests()
     shutdown.install()
     health = None
     try:
@@ -82,7 +82,7 @@ def _open_health(address: tuple[str, int], supervisor: Supervisor) -> HealthServ
     return health
 
 
-def _await_database(shutdown: Demands) -> None:
+def _await_database(shutdown: ShutdownRequests) -> None:
     try:
         if missing := wait_for_migrations(shutdown):
             raise CannotStart(f"The database lacks {', '.join(missing)}. Run `manage.py migrate`.")

@@ -36,7 +36,7 @@ class ShutdownStage(IntEnum):
 Level = ShutdownStage  # The former name. Receivers of the `stop_demanded` signal may import it.
 
 
-class Demands:
+class ShutdownRequests:
     """The shutdown stage requested for this process, with a file descriptor that becomes readable on each request."""
 
     def __init__(self) -> None:
@@ -116,6 +116,6 @@ class Demands:
 
 
 @cache
-def demands() -> Demands:
-    """Return the single `Demands` instance of this process."""
-    return Demands()
+def shutdown_requests() -> ShutdownRequests:
+    """Return the single `ShutdownRequests` instance of this process."""
+    return ShutdownRequests()

@@ -5,7 +5,7 @@ from django_pgbus.postgres import Statement
 # Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher (the elected
 # leader that runs maintenance), also renew its lease on that role. If the lease has expired and another worker is
 # taking over, the statement waits for that worker and then renews nothing.
-BEAT = Statement(
+HEARTBEAT = Statement(
     sql="""
     WITH beaten AS (
         INSERT INTO pgbus_workers AS worker (id, supervisor, name, host, pid, version, queues, streams, capacity,
@@ -41,7 +41,7 @@ BEAT = Statement(
 # Leader election: take a role if it is free or its lease has expired, or renew the caller's lease on it. Workers run
 # this only when no process leads the maintenance sweeps, which saves a write at every heartbeat. The AppSignal metrics
 # probe sends no heartbeats, so it renews its lease by running this statement again.
-RUN_FOR_OFFICE = Statement(
+ACQUIRE_LEADERSHIP = Statement(
     sql="""
     INSERT INTO pgbus_election AS election (office, worker, until)
     VALUES (%(office)s::text, %(worker)s::uuid, statement_timestamp() + %(term)s::interval)
@@ -55,7 +55,7 @@ RUN_FOR_OFFICE = Statement(
     locks=("election",),
 )
 
-RESIGN = Statement(
+RELEASE_LEADERSHIP = Statement(
     sql="""
     DELETE FROM pgbus_election
     WHERE worker = %(worker)s::uuid
@@ -63,7 +63,7 @@ RESIGN = Statement(
     locks=("election",),
 )
 
-LEAVE = Statement(
+DELETE_WORKER = Statement(
     sql="""
     DELETE FROM pgbus_workers
     WHERE id = %(worker)s::uuid
@@ -72,7 +72,7 @@ LEAVE = Statement(
 )
 
 # Delete the rows of workers that have sent no heartbeat for an hour. Until then they are shown as unresponsive.
-FORGET_SILENT = Statement(
+DELETE_UNRESPONSIVE = Statement(
     sql="""
     DELETE FROM pgbus_workers
     WHERE id = ANY (ARRAY(

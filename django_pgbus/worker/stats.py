@@ -11,9 +11,9 @@ from typing import Final
 from uuid import UUID
 
 from django_pgbus.worker import stats_sql
-from django_pgbus.worker.config import Capsule, parse_queues
+from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 
-MOST_WORKERS: Final = 1_000
+MAX_WORKERS: Final = 1_000
 
 
 class Health(StrEnum):
@@ -70,7 +70,7 @@ class WorkerStats:
 
 def workers() -> list[WorkerStats]:
     """Return the worker processes, sorted by name. Unresponsive workers stay listed for an hour."""
-    return [WorkerStats(**row._asdict()) for row in stats_sql.WORKERS.rows(most=MOST_WORKERS)]
+    return [WorkerStats(**row._asdict()) for row in stats_sql.WORKERS.rows(most=MAX_WORKERS)]
 
 
 def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
@@ -79,7 +79,7 @@ def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
 
 
 @lru_cache(maxsize=256)
-def _parse_groups(queues: str) -> tuple[Capsule, ...] | None:
+def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...] | None:
     if not queues:  # The worker only consumes streams.
         return ()
     try:

@@ -14,7 +14,7 @@ from django.db import connection
 from django_pgbus import Stream
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog
 from django_pgbus.streams import logs
-from django_pgbus.streams.consuming.fence import FENCE
+from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.stream import streams
 from tests.admin.rows import TRACEBACK, now
 
@@ -82,7 +82,7 @@ def a_group(
     of_cursor = {key: fields.pop(key) for key in ("fence", "epoch") if key in fields}
     group = ConsumerGroup.objects.create(**{"stream": stream, "name": name, "handler": HANDLER, **fields})
     place = {"claimed": claimed, "committed": claimed if committed is None else committed}
-    Cursor.objects.create(**{"group": group, "fence": FENCE, "epoch": epoch(stream), **place, **of_cursor})
+    Cursor.objects.create(**{"group": group, "fence": FENCE_VERSION, "epoch": epoch(stream), **place, **of_cursor})
     return group
 
 

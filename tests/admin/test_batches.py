@@ -33,7 +33,7 @@ from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.batches.tasks import CALLBACKS
 from tests.constrained import one
 from tests.jobs import noop
-from tests.line import claim, fail, give_up, long_up, succeed  # noqa: F401
+from tests.line import claim, fail, give_up, long_server_uptime, succeed  # noqa: F401
 
 pytestmark = pytest.mark.django_db
 MODEL = "batch"
@@ -93,7 +93,7 @@ def test_what_was_counted_and_not_folded_counts(admin_client: Client) -> None:
     rows.a_count(batch, added=5)
     rows.a_count(batch, succeeded=2)
     rows.a_count(batch, failed=1)
-    found = stats.standing([batch.pk])[batch.pk]
+    found = stats.progress_by_id([batch.pk])[batch.pk]
     assert (found.total, found.succeeded, found.failed) == (Count(15), Count(8), Count(2))
     assert (found.done, found.outstanding, found.percent) == (Count(10), Count(5), 66)
     assert states(admin_client) == {batch.pk: "5 outstanding"}
@@ -102,17 +102,17 @@ def test_what_was_counted_and_not_folded_counts(admin_client: Client) -> None:
 def test_no_more_counts_are_read_than_are_allowed_and_it_says_so(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(stats, "COUNTS", 2)
+    monkeypatch.setattr(stats, "MAX_COUNT_ROWS", 2)
     batch = rows.a_batch()
     for _ in range(5):
         rows.a_count(batch, added=1)
-    assert stats.standing([batch.pk])[batch.pk].total == Count(3, True)
+    assert stats.progress_by_id([batch.pk])[batch.pk].total == Count(3, True)
     assert states(admin_client) == {batch.pk: "3+ outstanding"}
 
 
 def test_an_empty_batch_is_done(admin_client: Client) -> None:
     batch = rows.a_finished_batch()
-    assert stats.standing([batch.pk])[batch.pk].percent == 100
+    assert stats.progress_by_id([batch.pk])[batch.pk].percent == 100
     assert '<progress max="1" value="1"' in page(admin_client, batch)
     assert "The batch had no members." in page(admin_client, batch)
 
@@ -213,12 +213,12 @@ def test_no_more_members_are_listed_than_fit_and_it_says_so(admin_client: Client
 
 
 def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "LIMIT", 2)
+    monkeypatch.setattr(stats, "MAX_COUNT", 2)
     batch = rows.a_batch(14)
     for make in (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter):
         for _ in range(3):
             make(batch_id=batch.pk)
-    places = stats.places(batch.pk)
+    places = stats.member_counts(batch.pk)
     assert (places.ready, places.running) == (Count(2, True), Count(0, True))
     assert places.delayed == places.parked == places.dead == Count(2, True)
     assert cards(admin_client, batch)["ready"] == "2+"
@@ -370,8 +370,8 @@ def test_a_batch_is_found_by_the_index_of_members_however_much_others_hold() -> 
         "pgbus_dead_letters": (f"{work}, reason", f"{member}, 'exhausted'"),
     }
     asked = [
-        (stats_sql.STANDING, {"ids": [left.pk, most.pk], "each": 1000}),
-        (stats_sql.PLACES, {"id": left.pk, "limit": 100}),
+        (stats_sql.PROGRESS, {"ids": [left.pk, most.pk], "each": 1000}),
+        (stats_sql.MEMBER_COUNTS, {"id": left.pk, "limit": 100}),
         (stats_sql.OUTSTANDING, {"id": left.pk, "most": 50}),
         (stats_sql.DEAD, {"id": left.pk, "most": 50}),
     ]

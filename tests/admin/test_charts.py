@@ -65,9 +65,9 @@ def test_a_line_of_seconds_ends_where_there_is_no_number() -> None:
     assert [row["cells"][0].replace("\u00a0", " ") for row in drawn["rows"]] == [
         "200 ms",
         "400 ms",
-        formatting.NOTHING,
+        formatting.EMPTY_VALUE,
         "500 ms",
-        formatting.NOTHING,
+        formatting.EMPTY_VALUE,
     ]
 
 

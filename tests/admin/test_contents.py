@@ -149,4 +149,4 @@ def test_attempts_are_told_from_the_last_to_the_first() -> None:
     ],
 )
 def test_the_line_that_says_what_went_wrong(exception: Any, traceback: Any, line: str) -> None:
-    assert payloads.last_line(exception, traceback) == line
+    assert payloads.error_summary(exception, traceback) == line

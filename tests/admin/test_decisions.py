@@ -167,8 +167,8 @@ def test_what_came_after_the_confirmation_is_not_touched(places: Places, admin_c
 def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out thirty, seven per transaction."""
     for module in ("common.actions", "common.limits"):
-        monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 30)
-    monkeypatch.setattr(actions, "BATCH", 7)
+        monkeypatch.setattr(f"django_pgbus.admin.{module}.MAX_COUNT", 30)
+    monkeypatch.setattr(actions, "JOBS_PER_TRANSACTION", 7)
 
 
 def fields(response: Any) -> dict[str, str]:

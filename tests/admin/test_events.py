@@ -154,7 +154,7 @@ def test_the_cards_count_and_lead_to_the_lists(admin_client: Client) -> None:
 
 
 def test_counts_say_where_they_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "LIMIT", 2)
+    monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for _ in range(3):
         a_copy_everywhere()
     counted = stats.counts()
@@ -653,7 +653,9 @@ def test_a_search_in_a_table_full_of_others_uses_its_index() -> None:
         )
         rows.an_archived(**rows.event())
         cursor.execute("ANALYZE pgbus_archive")
-        cursor.execute("EXPLAIN " + stats.stats_sql.PROCESSED.sql, {"text": "x", "reach": stats.REACH, "most": 15})
+        cursor.execute(
+            "EXPLAIN " + stats.stats_sql.PROCESSED.sql, {"text": "x", "reach": stats.MAX_SEARCHED_ROWS, "most": 15}
+        )
         plan = "\n".join(line for (line,) in cursor.fetchall())
     assert "pgbus_archive_event" in plan
     assert "Seq Scan" not in plan

@@ -10,7 +10,7 @@ from django.db import transaction
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin.common.params import parsed_moment
+from django_pgbus.admin.common.params import parse_timestamp
 from tests.admin.conftest import Places
 
 pytestmark = pytest.mark.django_db
@@ -79,6 +79,6 @@ def test_a_moment_of_a_key_that_postgresql_cannot_hold(places: Places, admin_cli
 
 
 def test_a_moment_is_that_moment_whatever_its_offset() -> None:
-    assert parsed_moment("2020-01-01T00:30:00.000001+02:00") == datetime(2019, 12, 31, 22, 30, 0, 1, tzinfo=UTC)
-    assert parsed_moment("2020-01-01T00:30") == datetime(2020, 1, 1, 0, 30)
-    assert parsed_moment("yesterday") is None
+    assert parse_timestamp("2020-01-01T00:30:00.000001+02:00") == datetime(2019, 12, 31, 22, 30, 0, 1, tzinfo=UTC)
+    assert parse_timestamp("2020-01-01T00:30") == datetime(2020, 1, 1, 0, 30)
+    assert parse_timestamp("yesterday") is None

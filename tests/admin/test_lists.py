@@ -226,7 +226,7 @@ def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
 def test_beyond_the_limit_numbers_are_estimated_and_pages_end(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "LIMIT", 120)
+    monkeypatch.setattr(limits, "MAX_COUNT", 120)
     for number in range(130):
         rows.a_message(payload=rows.payload(number))
     listing = listed(admin_client, "message")

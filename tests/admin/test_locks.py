@@ -19,7 +19,7 @@ from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
-from tests.line import lapse, long_up, snooze, state, succeed  # noqa: F401
+from tests.line import expire_leases, long_server_uptime, snooze, state, succeed  # noqa: F401
 from tests.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
@@ -109,7 +109,7 @@ def test_leases_are_said_in_words(admin_client: Client) -> None:
     enqueue(one, "a")
     delivery = run()
     assert leases(admin_client) == ["running, leased"]
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     assert leases(admin_client) == ["unresponsive"]
     Slot.objects.all().delete()
     rows.a_parked("a")
@@ -277,7 +277,7 @@ def test_a_later_delivery_of_the_same_job_is_another_run(admin_client: Client) -
 def test_a_silent_holder_is_released_by_the_plain_text(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     old = run()
-    lapse(first)
+    expire_leases(first)
     url = address("release", key="a")
     assert "stern" not in ask(admin_client, url).context
     confirm(admin_client, url)

@@ -95,7 +95,7 @@ def test_on_the_page_that_shows_how_far_a_decision_is(
     evil: dict[str, Any], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in ("common.actions", "common.limits"):
-        monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 1)
+        monkeypatch.setattr(f"django_pgbus.admin.{module}.MAX_COUNT", 1)
     for _ in range(3):
         rows.a_dead_letter(task=EVIL, queue=EVIL)
     path = reverse("admin:pgbus_deadletter_changelist", query={"queue": EVIL})
@@ -147,7 +147,7 @@ def test_on_the_pages_of_queues_and_workers(evil: dict[str, Any], admin_client: 
 
 def test_a_text_marked_as_safe_is_still_text(admin_client: Client) -> None:
     lifecycle.enqueue(
-        lifecycle.NewWork(task=mark_safe(EVIL), payload=rows.payload(mark_safe(EVIL)), queue=mark_safe(EVIL))
+        lifecycle.NewJob(task=mark_safe(EVIL), payload=rows.payload(mark_safe(EVIL)), queue=mark_safe(EVIL))
     )
     harmless(admin_client, reverse("admin:pgbus_message_changelist"))
     harmless(admin_client, reverse("admin:pgbus_queuestate_changelist"))

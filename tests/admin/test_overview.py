@@ -103,7 +103,7 @@ def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) ->
         "dead letters": "2",
         "worker": "1",
         "finished per minute": "0",
-        "failures": formatting.NOTHING,
+        "failures": formatting.EMPTY_VALUE,
     }
     assert plain(found["parked"]["note"]) == "oldest: 2 h 0 min"
     assert found["dead letters"]["note"] == "1 in the last hour"
@@ -388,7 +388,7 @@ def test_a_part_that_fails_leaves_the_others_alone(
     assert response.context["unread"] == [str(overview_page.PARTS[part].label)]
     text = response.content.decode()
     assert "Currently unavailable:" in text
-    read = {card["label"] for card in response.context["cards"] if card["number"] != formatting.NOTHING}
+    read = {card["label"] for card in response.context["cards"] if card["number"] != formatting.EMPTY_VALUE}
     missing = {
         "queues": {"ready", "oldest ready", "running", "delayed", "dead letters", "dead letter"},
         "situation": {"worker"},
@@ -416,7 +416,7 @@ def test_without_the_database_the_list_is_of_use_still(
     monkeypatch.setattr(sections, "bounded", lambda timeout_ms: away())
     response = shown(admin_client)
     assert len(response.context["unread"]) == len(overview_page.PARTS)
-    assert {card["number"] for card in response.context["cards"]} == {formatting.NOTHING}
+    assert {card["number"] for card in response.context["cards"]} == {formatting.EMPTY_VALUE}
     text = response.content.decode()
     assert "Queue statistics are currently unavailable." in text
     assert f'href="{listed("semaphore")}"' in text

@@ -16,11 +16,11 @@ from django.urls import reverse
 
 from django_pgbus.admin.streams import entry_actions
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.diagnostics.job_status import Kind, situation
+from django_pgbus.diagnostics.job_status import StatusKind, read_snapshot
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog, Worker
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import groups, stats
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Refusal
+from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
 from django_pgbus.tasks.masking import MASK
 from tests.admin import consumers, rows  # noqa: F401  (the consumers are declared)
 from tests.admin.conftest import Login
@@ -40,7 +40,7 @@ from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.sessions import sessions
 from tests.settings import server_is_shared
-from tests.streams.following import let_others_end
+from tests.streams.following import wait_for_other_transactions
 
 pytestmark = pytest.mark.django_db
 SECRET = "tok_live_31337"
@@ -88,11 +88,11 @@ def only(stream: StreamLog) -> GroupState:
 def standing(stream: StreamLog) -> Any:
     state = stats.stream(stream.pk)
     assert state is not None
-    return stream_labels.standing(state, state.groups[0], situation())
+    return stream_labels.standing(state, state.groups[0], read_snapshot())
 
 
 def held(stream: StreamLog) -> str:
-    return " ".join(stream_labels.holds(only(stream), situation()))
+    return " ".join(stream_labels.holds(only(stream), read_snapshot()))
 
 
 # --- how far a group is -------------------------------------------------------------------------------
@@ -163,7 +163,7 @@ def test_lag_is_in_entries_and_in_seconds() -> None:
 def test_counts_say_where_they_end(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=20)
     group = a_group(stream, claimed=20)
-    monkeypatch.setattr(stats, "LIMIT", 2)
+    monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for nth in range(1, 4):
         a_failed(group, nth)
         a_failed(group, 5 + nth, status="running", until=rows.now())
@@ -179,14 +179,14 @@ def test_counts_say_where_they_end(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_group_that_is_done_is_caught_up() -> None:
     stream = a_stream(entries=3)
     a_group(stream, claimed=3)
-    assert (standing(stream).kind, str(standing(stream).state)) == (Kind.READY, "caught up")
+    assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.READY, "caught up")
 
 
 def test_an_open_range_is_told_with_its_worker() -> None:
     worker = rows.a_worker(name="shop-7")
     stream = a_stream(entries=10)
     lease = a_lease(a_group(stream, claimed=8, committed=2), 2, 8, worker.id)
-    assert standing(stream).kind is Kind.RUNNING
+    assert standing(stream).kind is StatusKind.RUNNING
     assert held(stream).startswith("Worker shop-7 has been handling the entries after 2 up to 8 since ")
     assert isinstance(only(stream).holds[0], HeldByLease)
     lease.until = rows.now() - timedelta(seconds=5)
@@ -219,7 +219,7 @@ def test_what_is_lowest_is_told_first() -> None:
     group = a_group(stream, claimed=10, committed=2)
     a_lease(group, 6, 10)
     a_failed(group, 4)
-    assert [type(hold) for hold in only(stream).holds] == [HeldByEntry, HeldByLease, HeldByHole]
+    assert [type(hold) for hold in only(stream).holds] == [HeldByEntry, HeldByLease, HeldByGap]
 
 
 @pytest.mark.django_db(transaction=True)
@@ -230,12 +230,12 @@ def test_a_hole_is_told_with_the_oldest_transaction() -> None:
     a_group(stream, claimed=2)
     with sessions() as other:
         other.sql("SET application_name = 'shop-import'")
-        let_others_end()
+        wait_for_other_transactions()
         other.open()
         other.sql(f"INSERT INTO pgbus_stream_{stream.pk} (payload) VALUES ('1')")
         append(stream, "later")
         (hole,) = only(stream).holds
-        assert isinstance(hole, HeldByHole)
+        assert isinstance(hole, HeldByGap)
         assert (hole.position, hole.proven) == (3, False)
         assert hole.writer is not None
         assert hole.writer.application == "shop-import"
@@ -244,7 +244,7 @@ def test_a_hole_is_told_with_the_oldest_transaction() -> None:
         assert "Position 3 is not committed yet." in held(stream)
         assert "(shop-import), open for" in held(stream)
     (hole,) = only(stream).holds
-    assert isinstance(hole, HeldByHole)
+    assert isinstance(hole, HeldByGap)
     assert hole.writer is None
     assert "was rolled back" in held(stream)
 
@@ -257,7 +257,7 @@ def test_a_hole_that_is_proven_is_passed_by_the_next_claim() -> None:
     with connection.cursor() as cursor:
         cursor.execute("UPDATE pgbus_stream_cursors SET pending_xid = '3'")
     (hole,) = only(stream).holds
-    assert isinstance(hole, HeldByHole)
+    assert isinstance(hole, HeldByGap)
     assert hole.proven
     assert held(stream) == "Position 3 was rolled back. The next claim will skip it."
     assert str(standing(stream).state) == "behind"
@@ -271,12 +271,12 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
         rows.a_worker(streams=streams)
     rows.a_worker(streams="ledger/totals", state="draining")
     rows.a_worker(streams="ledger/totals", beat_at=rows.now() - timedelta(minutes=5))
-    assert (standing(stream).kind, str(standing(stream).state)) == (Kind.LOST, "no worker")
+    assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.LOST, "no worker")
     a_lease(group, 0, 1)
     assert str(standing(stream).state) == "working"
     RangeLease.objects.all().delete()
     Cursor.objects.update(claimed=2, committed=2)
-    assert (standing(stream).kind, str(standing(stream).state)) == (Kind.WAITING, "caught up, no worker")
+    assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.WAITING, "caught up, no worker")
     rows.a_worker(streams="ledger/mail, ledger/totals")
     assert str(standing(stream).state) == "caught up"
     Cursor.objects.update(claimed=1, committed=1)
@@ -286,13 +286,13 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
 @pytest.mark.parametrize(
     ("changes", "refusal", "why"),
     [
-        ({"fence": 99}, Refusal.FENCE, "a different rule"),
-        ({"epoch": "7000000000000000000/16384"}, Refusal.EPOCH, "belongs to a different log"),
-        ({"claimed": 99}, Refusal.HEAD, "past the end of the stream"),
+        ({"fence": 99}, HaltReason.FENCE, "a different rule"),
+        ({"epoch": "7000000000000000000/16384"}, HaltReason.EPOCH, "belongs to a different log"),
+        ({"claimed": 99}, HaltReason.HEAD, "past the end of the stream"),
     ],
 )
 def test_a_group_that_refuses_says_why_and_what_to_do(
-    changes: dict[str, Any], refusal: Refusal, why: str, admin_client: Client
+    changes: dict[str, Any], refusal: HaltReason, why: str, admin_client: Client
 ) -> None:
     stream = a_stream(entries=2)
     a_group(stream, **changes)
@@ -405,8 +405,8 @@ def test_the_index_warns_of_what_needs_a_person(admin_client: Client, login: Log
 
 
 def test_the_list_has_an_end(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "MOST_STREAMS", 2)
-    monkeypatch.setattr(stats, "OF_EACH", 1)
+    monkeypatch.setattr(stats, "MAX_STREAMS", 2)
+    monkeypatch.setattr(stats, "OVERVIEW_GROUPS_PER_STREAM", 1)
     for name in ("a", "b", "c"):
         stream = a_stream(name)
         a_group(stream, "one")
@@ -675,7 +675,7 @@ def test_chosen_entries_are_discarded_but_not_one_that_runs(admin_client: Client
 def test_all_dead_letters_of_a_group_are_decided_about_in_batches(
     name: str, left: int, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(entry_actions, "BATCH", 2)
+    monkeypatch.setattr(entry_actions, "JOBS_PER_TRANSACTION", 2)
     stream = a_stream(entries=9)
     group, other = a_group(stream, claimed=9), a_group(stream, "audit", claimed=9)
     for nth in range(1, 4):

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from tests.architecture.plans import explained
 from tests.line import COMMITTED, DEFAULT, claim, put, succeed
 from tests.races.test_late_commits import clock, passed_over  # noqa: F401
@@ -35,7 +35,7 @@ def pages_read(floor: int) -> int:
 
 
 def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
-    line = Line()
+    line = Claimer()
     with sessions(2) as (reader, worker):
         reader.open()
         reader.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")

@@ -12,13 +12,13 @@ import uuid
 import pytest
 
 from django_pgbus.events import sql as events_sql
-from django_pgbus.events.publishing import CHUNK
+from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
 from django_pgbus.events.topics import compiled, lookups
 from django_pgbus.idempotency import sql as claims_sql
 from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from tests.architecture.plans import explained, explained_prepared
-from tests.line import COMMITTED, long_up  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]
@@ -148,7 +148,7 @@ def published(topics):
     }
 
 
-@pytest.mark.parametrize("number", [1, CHUNK])
+@pytest.mark.parametrize("number", [1, MAX_EVENTS_PER_STATEMENT])
 @pytest.mark.parametrize("fill", PATTERNS)
 @pytest.mark.parametrize("state", STATES)
 def test_publishing_finds_its_subscriptions_by_their_ends(planner, state, fill, number):
@@ -182,9 +182,9 @@ def test_of_ten_thousand_subscriptions_only_those_that_fit_are_looked_at(planner
 EVENTS = f"ARRAY['{uuid.UUID(int=1)}', '{uuid.UUID(int=2)}']::uuid[], ARRAY['app.a', 'app.b']"
 PAIRS = "ARRAY[1, 2]::bigint[], ARRAY[1, 1]"
 PINNED = {
-    "LOOK": f"'30 s', {EVENTS}",
+    "FIND": f"'30 s', {EVENTS}",
     "TAKE": f"'30 s', {EVENTS}, {PAIRS}",
-    "STAMP": f"{PAIRS}, '{{1,2}}', '30 s'",
+    "RENEW_LEASES": f"{PAIRS}, '{{1,2}}', '30 s'",
     "COMPLETE": f"{EVENTS}, {PAIRS}",
     "RELEASE": PAIRS,
 }
@@ -197,9 +197,9 @@ GIVEN = {
     "claimed_at": [1, 2],
 }
 FOUND_BY = {
-    "LOOK": {"event_id, handler"},
+    "FIND": {"event_id, handler"},
     "TAKE": set(),  # by ON CONFLICT, which is the index
-    "STAMP": {"message_id", "event_id, handler"},
+    "RENEW_LEASES": {"message_id", "event_id, handler"},
     "COMPLETE": set(),
     "RELEASE": {"message_id", "event_id, handler"},
 }
@@ -241,9 +241,9 @@ def test_claims_are_found_by_an_index_where_nothing_is_pinned(planner):
 def test_the_arguments_are_in_the_order_of_their_names():
     """What is explained is what the code sends: PREPARE numbers the names as they come."""
     order = {
-        "LOOK": "lease events handlers",
+        "FIND": "lease events handlers",
         "TAKE": "lease events handlers ids deliveries",
-        "STAMP": "ids deliveries claimed_at lease",
+        "RENEW_LEASES": "ids deliveries claimed_at lease",
         "COMPLETE": "events handlers ids deliveries",
         "RELEASE": "ids deliveries",
     }
@@ -285,5 +285,5 @@ def test_forgetting_claims_reads_as_many_as_it_may_forget_and_not_the_line(plann
 def test_a_plan_made_while_there_was_no_claim_looks_them_up_by_their_key(planner):
     """A generic plan is kept for long: with the first ten thousand claims each look would read all of them."""
     planner.sql(f"ANALYZE {', '.join(TABLES)}")
-    found = planner.do(explained_pinned, claims_sql.LOOK.sql, PINNED["LOOK"])
+    found = planner.do(explained_pinned, claims_sql.FIND.sql, PINNED["FIND"])
     assert [way for way in wrong_ways(found) if "processed_events" in way] == []

@@ -7,8 +7,8 @@ from django.db import connection
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.claimer import Line
-from tests.line import COMMITTED, LEASE, claim, holding, long_up, put  # noqa: F401
+from django_pgbus.queues.claimer import Claimer
+from tests.line import COMMITTED, LEASE, claim, holding, long_server_uptime, put  # noqa: F401
 from tests.sessions import execute, sessions
 from tests.settings import server_is_shared
 
@@ -27,7 +27,7 @@ def updates(worker):
 
 
 def test_claims_and_beats_are_hot_updates():
-    line = Line()
+    line = Claimer()
     with sessions() as worker:
         put(1000)
         worker.sql("SELECT pg_stat_reset_single_table_counters('pgbus_messages'::regclass)")

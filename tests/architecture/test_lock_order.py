@@ -28,12 +28,20 @@ from django_pgbus.models import (
 )
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.architecture.statements import LockGuard, LockOrderBroken
-from tests.constrained import alone, enqueue, make_parked_due, one, silence, unique_and_one, unique_or_error
+from tests.constrained import (
+    alone,
+    enqueue,
+    expire_job_and_slot_leases,
+    make_parked_due,
+    one,
+    unique_and_one,
+    unique_or_error,
+)
 from tests.eventful import claim_events, publish_once
 from tests.jobs import noop
 from tests.line import (
@@ -41,17 +49,17 @@ from tests.line import (
     DEFAULT,
     LEASE,
     claim,
+    expire_leases,
     fail,
     give_up,
     hand_back,
-    lapse,
-    long_up,  # noqa: F401
+    long_server_uptime,  # noqa: F401
     make_due,
     put,
     succeed,
     work,
 )
-from tests.races.guards import as_if_it_died_before_it_looked
+from tests.races.guards import skipping_promotion_check
 from tests.sessions import execute
 
 pytestmark = [COMMITTED, pytest.mark.extended]
@@ -88,7 +96,7 @@ class World:
             self.done,
         ) = claim()
         lifecycle.discard([self.marked.id])
-        lapse(self.lapsed.id)
+        expire_leases(self.lapsed.id)
         fail(self.snoozed, delay=3600)
         fail(self.late)
         make_due(self.late.id)
@@ -116,8 +124,8 @@ class World:
         self.limited_running, self.limited_failing, self.silent, self.over, self.gone = (by_id[id] for id in running)
         give_up(by_id[self.limited_dead])
         hand_back(by_id[self.handed_back])
-        silence(self.silent)
-        lapse(self.over.id)
+        expire_job_and_slot_leases(self.silent)
+        expire_leases(self.over.id)
         enqueue(alone, "runs")
 
     def _claim_events(self) -> None:
@@ -136,7 +144,7 @@ class World:
     @staticmethod
     def _end_a_batch() -> int:
         """Let the only member of a batch end, without anybody having looked."""
-        with as_if_it_died_before_it_looked():
+        with skipping_promotion_check():
             with Batch(key="ended") as batch:
                 id = int(noop.enqueue().id)
             lifecycle.discard([id])
@@ -208,7 +216,7 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "release": lambda w: lifecycle.release("limit-runs", even_running=True),
     "settled": lambda w: lifecycle.settled([w.limited_running.id], claimed=pairs(w.event_running)),
     "discard_parked": lambda w: lifecycle.discard_parked("limit-runs"),
-    "claim": lambda w: lifecycle.claim(Line(), [DEFAULT], 10, uuid.uuid4(), LEASE),
+    "claim": lambda w: lifecycle.claim(Claimer(), [DEFAULT], 10, uuid.uuid4(), LEASE),
     "move_due": lambda w: lifecycle.move_due(["default"]),
     "run_now": lambda w: lifecycle.run_now([w.snoozed.id, w.parked_until_due, w.ready]),
     "hand_back_running": lambda w: lifecycle.hand_back_running(

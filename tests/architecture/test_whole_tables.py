@@ -19,7 +19,7 @@ from django.db import connection
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from tests.architecture.plans import explained, explained_prepared
 from tests.architecture.statements import all_statements
-from tests.line import COMMITTED, long_up  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]
@@ -54,13 +54,13 @@ WALKED = {
     "tasks.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_delayed"},
     # by a sweep, once in a minute or in five
     "batches.PURGE_COUNTS": {"one"},
-    "idempotency.PURGE_DESERTED": {"claim_1"},
+    "idempotency.PURGE_ORPHANED": {"claim_1"},
     "streams.PURGE_DEAD": {"exception_1"},
     "tasks.FREE_BATCH_KEYS": {"held_1"},
     # when a process has ended, or a person rewinds
-    "streams.LAPSE": {"lease_1"},
+    "streams.EXPIRE_LEASES": {"lease_1"},
     "streams.DROP_LEASES": {"lease_1"},
-    "streams.DROP_EXCEPTIONS": {"exception_1"},
+    "streams.DROP_RETRY_ENTRIES": {"exception_1"},
 }
 OF_A_PERSON = {"concurrency.MAKE_DUE_NOW", "streams.REDRIVE"}  # no sweep runs them
 
@@ -203,7 +203,7 @@ def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
 @pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
 def test_what_is_ahead_of_a_failed_entry_is_looked_for_among_those_of_its_key(planner):
     params = {"group": 20, "after": 0, "limit": 100, "token": "0" * 32, "lease": "30 s"}
-    assert planner.do(passed_over, statements()["streams.CLAIM_EXCEPTIONS"].sql, params, PIN_PLANS.sql) <= 100
+    assert planner.do(passed_over, statements()["streams.CLAIM_RETRY_ENTRIES"].sql, params, PIN_PLANS.sql) <= 100
 
 
 BACKLOG = """
@@ -214,7 +214,9 @@ BACKLOG = """
 
 
 @pytest.mark.parametrize(
-    ("name", "after", "claimed"), [("CLAIM_NEXT_OF_KEYS", 0, 1), ("CLAIM_EXCEPTIONS", 997, 0)], ids=["next", "search"]
+    ("name", "after", "claimed"),
+    [("CLAIM_NEXT_OF_KEYS", 0, 1), ("CLAIM_RETRY_ENTRIES", 997, 0)],
+    ids=["next", "search"],
 )
 def test_neither_the_dead_letters_nor_the_backlog_of_a_key_are_read(planner, name, after, claimed):
     params = {"group": -1, "keys": ["hot"], "after": after, "limit": 20, "token": "0" * 32, "lease": "30 s"}
@@ -226,7 +228,7 @@ def test_neither_the_dead_letters_nor_the_backlog_of_a_key_are_read(planner, nam
 
 @pytest.mark.parametrize("planner", ["full"], indirect=True)
 def test_a_bulk_that_does_not_fit_into_memory_reads_its_keys_once(planner):
-    sql, rows = statements()["tasks.ENTER"].sql, 6000
+    sql, rows = statements()["tasks.ADMIT"].sql, 6000
     params = {name: [None] * rows for name in re.findall(r"%\((\w+)\)s::\w+\[\]", sql)} | {
         "due_at": None,
         "due_in": None,

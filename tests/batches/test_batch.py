@@ -760,7 +760,7 @@ def test_a_batch_that_is_not_there():
 # --- plans --------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("name", ["STANDING", "DESERTED"])
+@pytest.mark.parametrize("name", ["MEMBER_TOTALS", "FIND_MISSING_MEMBERS"])
 def test_however_many_counts_one_batch_has_others_are_not_slowed_down(name):
     """On a connection whose plans are not pinned, with statistics of a table that is all one batch."""
     execute("INSERT INTO pgbus_batch_counts (batch_id, added) SELECT 1, 1 FROM generate_series(1, 30000)")

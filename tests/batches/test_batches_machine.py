@@ -22,12 +22,12 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from django_pgbus import Batch, BatchFinished, concurrency
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import BatchEnder, GoOn
+from django_pgbus.tasks.sweeps import BatchFinisher, PromotionSweep
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
 from tests.constrained import alone, one
 from tests.jobs import noop
 from tests.line import COMMITTED, claim, fail, give_up, hand_back, release, snooze, succeed
-from tests.races.guards import as_if_it_died_before_it_looked
+from tests.races.guards import skipping_promotion_check
 from tests.sessions import execute
 from tests.tiers import examples
 
@@ -118,7 +118,7 @@ class Machine(RuleBasedStateMachine):
     def settle(self, data, end, outcome, *, dies, rolls_back=False):
         run = data.draw(st.sampled_from(self.runs))
         ended = False
-        with as_if_it_died_before_it_looked() if dies else contextlib.nullcontext():
+        with skipping_promotion_check() if dies else contextlib.nullcontext():
             try:
                 with transaction.atomic():
                     rows = end(run)
@@ -148,7 +148,7 @@ class Machine(RuleBasedStateMachine):
     def not_yet(self, data, again, dies):
         run = data.draw(st.sampled_from(self.runs))
         before = self.places()
-        with as_if_it_died_before_it_looked() if dies else contextlib.nullcontext():
+        with skipping_promotion_check() if dies else contextlib.nullcontext():
             again(run)
         self.nobody_looked |= dies
         if run.id in before and run.id not in self.places():  # its discard was requested
@@ -178,7 +178,7 @@ class Machine(RuleBasedStateMachine):
     @rule(data=st.data(), dies=SELDOM)
     def discard(self, data, dies):
         ids = data.draw(st.lists(st.sampled_from(sorted(self.batch_of)), min_size=1, max_size=3, unique=True))
-        with as_if_it_died_before_it_looked() if dies else contextlib.nullcontext():
+        with skipping_promotion_check() if dies else contextlib.nullcontext():
             discarded = lifecycle.discard(ids)
         self.nobody_looked |= dies
         for id in discarded.settled:
@@ -200,8 +200,8 @@ class Machine(RuleBasedStateMachine):
 
     @rule()
     def sweep(self):
-        GoOn().sweep()
-        BatchEnder().sweep()
+        PromotionSweep().sweep()
+        BatchFinisher().sweep()
         self.nobody_looked = False
 
     # --- what holds -----------------------------------------------------------------------------------

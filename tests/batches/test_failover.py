@@ -10,7 +10,7 @@ from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
 from django_pgbus.tasks.batching import context
 from tests.jobs import noop
-from tests.line import COMMITTED, changed
+from tests.line import COMMITTED, mutated_statement
 
 pytestmark = COMMITTED
 
@@ -19,7 +19,7 @@ def test_ids_from_another_server_are_not_stored(monkeypatch):
     async def fill():
         async with Batch():
             await noop.aenqueue()
-            other = changed("tasks.SERVER", "pg_postmaster_start_time()", "to_timestamp(0)")
+            other = mutated_statement("tasks.SERVER", "pg_postmaster_start_time()", "to_timestamp(0)")
             monkeypatch.setattr(context, "SERVER", other)
 
     with pytest.raises(BatchError):

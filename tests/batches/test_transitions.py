@@ -17,20 +17,20 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import HeldMessage
-from django_pgbus.tasks.sweeps import BatchEnder, free_batch_keys
+from django_pgbus.tasks.sweeps import BatchFinisher, free_batch_keys
 from django_pgbus.uniqueness.sweeps import reap_keys
 from tests.batches.tasks import CALLBACKS, called
-from tests.constrained import alone, alone_or_none, claim_and_pick_up, make_parked_due, one, silence
+from tests.constrained import alone, alone_or_none, claim_and_pick_up, expire_job_and_slot_leases, make_parked_due, one
 from tests.jobs import noop
 from tests.line import (
     COMMITTED,
     LEASE,
     claim,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
     make_due,
     release,
     snooze,
@@ -132,7 +132,7 @@ def _reap() -> Member:
 
 def _lapse() -> Member:
     member = Member().claimed()
-    lapse(member.id)
+    expire_leases(member.id)
     assert release(member.id) == [member.id]
     return member
 
@@ -161,7 +161,7 @@ def _drop_at_pick_up() -> Member:
 
 def _presume_dead() -> Member:
     member = Member(one, "a").picked_up()
-    silence(member.delivery)
+    expire_job_and_slot_leases(member.delivery)
     assert lifecycle.presume_dead(10) == 1
     return member
 
@@ -224,7 +224,7 @@ def _marked_then(end: Callable[[Any], Any]) -> Callable[[], Member]:
 
 def _marked_then_lapsed() -> Member:
     member = _marked()
-    lapse(member.id)
+    expire_leases(member.id)
     release(member.id)
     return member
 
@@ -372,7 +372,7 @@ def test_discard_of_a_queued_a_running_and_a_parked_member_ends_the_batch():
 
 
 def sweep() -> int:
-    return BatchEnder().sweep()
+    return BatchFinisher().sweep()
 
 
 @pytest.mark.parametrize("table", ["pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions"])

@@ -84,7 +84,7 @@ def some_streams() -> Streamed:
 
 
 def _fill(stream: StreamLog, entries: int) -> None:
-    partitions.make_room(stream.pk, stream.partition_size, entries)
+    partitions.create_for_append(stream.pk, stream.partition_size, entries)
     with connection.cursor() as cursor:
         cursor.execute(
             f"INSERT INTO pgbus_stream_{stream.pk} (payload) SELECT json_build_object('account', n %% 90, 'cents', n)"

@@ -24,8 +24,8 @@ PAUSE = 800  # milliseconds between parts, as in progress.js
 def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out ten."""
     for module in ("common.actions", "common.limits"):
-        monkeypatch.setattr(f"django_pgbus.admin.{module}.LIMIT", 10)
-    monkeypatch.setattr(actions, "BATCH", 5)
+        monkeypatch.setattr(f"django_pgbus.admin.{module}.MAX_COUNT", 10)
+    monkeypatch.setattr(actions, "JOBS_PER_TRANSACTION", 5)
 
 
 @pytest.fixture

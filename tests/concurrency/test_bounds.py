@@ -12,17 +12,17 @@ from django_pgbus.concurrency import slots as slots_module
 from django_pgbus.concurrency import sql, sweeps
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sweeps as tasks_sweeps
 from django_pgbus.tasks.lifecycle import operations, releasing
-from django_pgbus.tasks.sweeps import GoOn, SemaphoreForgetter, SlotReaper
+from django_pgbus.tasks.sweeps import PromotionSweep, SemaphoreReaper, SlotReaper
 from tests import constrained
 from tests.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
 from tests.jobs import noop
-from tests.line import COMMITTED, long_up, state, succeed  # noqa: F401
-from tests.races.guards import as_if_it_died_before_it_looked, started
+from tests.line import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
+from tests.races.guards import skipping_promotion_check, started
 
 pytestmark = [COMMITTED, pytest.mark.extended]
 
@@ -59,15 +59,15 @@ def remove_the_limit(monkeypatch):
 
 def test_a_removed_limit_lets_everybody_go_in_bounded_steps(monkeypatch, counted):
     """rails/solid_queue#478: hundreds of thousands behind one key."""
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         ids = [enqueue(one, "a") for _ in range(11)]
     remove_the_limit(monkeypatch)
-    monkeypatch.setattr(slots_module, "AT_ONCE", 2)
-    monkeypatch.setattr(slots_module, "ROUNDS", 2)
+    monkeypatch.setattr(slots_module, "MAX_JOBS_PER_KEY", 2)
+    monkeypatch.setattr(slots_module, "MAX_ROUNDS", 2)
     promoted = counted("PROMOTE", "ids")
     assert lifecycle.let_in(["a"]) == 4
     assert promoted == [2, 2]
-    while GoOn().sweep():
+    while PromotionSweep().sweep():
         assert max(promoted) == 2
     assert {state(id) for id in ids} == {"ready"}
     assert slots() == {}
@@ -75,9 +75,9 @@ def test_a_removed_limit_lets_everybody_go_in_bounded_steps(monkeypatch, counted
 
 
 def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         ids = [enqueue(one, f"key-{number}") for number in range(5)]
-    monkeypatch.setattr(slots_module, "BATCH", 2)
+    monkeypatch.setattr(slots_module, "MAX_KEYS_PER_PROMOTION", 2)
     locked = counted("LOCK_FREE", "keys")
     assert lifecycle.let_in([f"key-{number}" for number in range(5)]) == 5
     assert max(locked) == 2
@@ -88,19 +88,19 @@ def test_what_is_too_much_for_a_callers_look_the_sweep_lets_in(monkeypatch):
     monkeypatch.setattr(releasing, "MAX_KEYS_PER_CALL", 2)
     enqueue_many(one, [((f"key-{number}",), {}) for number in range(5)])
     assert len(slots()) == 2
-    while GoOn().sweep():
+    while PromotionSweep().sweep():
         pass
     assert len(slots()) == 5
 
 
 def test_the_sweep_goes_on_where_it_left_off(monkeypatch):
     """More keys than one sweep looks at: none of them is always passed over."""
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         for number in range(5):
             enqueue(one, f"key-{number}")
-    monkeypatch.setattr(tasks_sweeps, "KEYS", 2)
+    monkeypatch.setattr(tasks_sweeps, "KEYS_PER_PAGE", 2)
     monkeypatch.setattr(tasks_sweeps, "MAX_PAGES", 1)
-    sweep = GoOn()
+    sweep = PromotionSweep()
     assert [sweep.sweep() for _ in range(4)] == [2, 2, 1, 0]
     assert len(slots()) == 5
 
@@ -119,7 +119,7 @@ def test_waiters_that_find_no_slot_are_passed_over_a_bounded_number_of_times(mon
 def test_discard_parked_takes_a_batch_at_a_time(monkeypatch, counted):
     holder = enqueue(unique_and_one, "z")
     Slot.objects.update(key="limit-a")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         ids = []
         for number in range(5):
             ids.append(enqueue(unique_and_one, f"{number}"))
@@ -143,14 +143,14 @@ def test_discard_parked_inside_a_callers_transaction_is_undone_with_it():
 
 def test_presumed_dead_a_batch_at_a_time():
     deliveries = [started(one, f"key-{number}") for number in range(5)]
-    constrained.silence(*deliveries)
+    constrained.expire_job_and_slot_leases(*deliveries)
     assert [lifecycle.presume_dead(2) for _ in range(4)] == [2, 2, 1, 0]
 
 
 def test_the_reapers_go_on_where_they_left_off(monkeypatch):
     for number in range(5):
         Slot.objects.create(message_id=10**12 + number, key=f"lost-{number}", ordinal=1, duration=900)
-    monkeypatch.setattr(sweeps, "BATCH", 2)
+    monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     reaper = SlotReaper()
     monkeypatch.setattr("django_pgbus.tasks.sweeps.MAX_PAGES", 1)
     assert [reaper.reap() for _ in range(3)] == [2, 2, 1]
@@ -161,8 +161,8 @@ def test_unused_semaphores_are_forgotten_a_batch_at_a_time(monkeypatch):
     for number in range(5):
         Semaphore.objects.create(key=f"unused-{number}", capacity=1)
     used = enqueue(one, "used")
-    monkeypatch.setattr(sweeps, "BATCH", 2)
-    forgetter = SemaphoreForgetter()
+    monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
+    forgetter = SemaphoreReaper()
     assert sum(forgetter.forget() for _ in range(4)) == 5
     assert [semaphore.key for semaphore in Semaphore.objects.all()] == ["used"]
     assert slots() == {used: 1}
@@ -171,7 +171,7 @@ def test_unused_semaphores_are_forgotten_a_batch_at_a_time(monkeypatch):
 def test_an_enqueue_costs_no_more_however_many_are_parked(django_assert_max_num_queries):
     """One statement to store it, one to look: a full key is no reason to lock anything."""
     enqueue(one, "a")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         enqueue_many(one, [(("a",), {})] * 500)
     with django_assert_max_num_queries(2):
         one.enqueue("a")
@@ -181,7 +181,7 @@ def test_a_task_without_constraints_costs_nothing_more(django_assert_num_queries
     noop.enqueue()
     with django_assert_num_queries(1):
         noop.enqueue()
-    (delivery,) = lifecycle.claim(Line(), [Level("default", 0)], 1, "0" * 32, 30.0)
+    (delivery,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, "0" * 32, 30.0)
     with django_assert_num_queries(1):
         succeed(delivery)
     assert Message.objects.count() == 1

@@ -14,7 +14,7 @@ from django_pgbus.concurrency.policy import Limit
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Slot
 from django_pgbus.tasks import constraints, lifecycle
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.sweeps import GoOn
+from django_pgbus.tasks.sweeps import PromotionSweep
 from tests import constrained
 from tests.constrained import alone, enqueue, one, one_or_error, parked, run, two
 from tests.jobs import noop
@@ -68,7 +68,7 @@ def test_a_damaged_parked_job_stops_no_promotion(document, monkeypatch):
     bad, good = enqueue(one, "a"), enqueue(one, "b")
     monkeypatch.undo()
     BlockedExecution.objects.filter(id=bad).update(constraints=json.dumps(document))
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert state(good) == "ready"
 
 

@@ -12,11 +12,11 @@ from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import GoOn
+from django_pgbus.tasks.sweeps import PromotionSweep
 from tests.constrained import (
     claim_and_pick_up,
     enqueue,
-    lapse_slots,
+    expire_slot_leases,
     make_parked_due,
     one,
     one_or_error,
@@ -30,10 +30,10 @@ from tests.line import (
     COMMITTED,
     claim,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
-    lapse,
     make_due,
     snooze,
     state,
@@ -226,9 +226,9 @@ def test_a_bulk_enqueue_has_an_outcome_for_each_row():
 def test_a_running_holder_that_falls_silent_is_presumed_dead():
     first, second = enqueue(one, "a"), enqueue(one, "a")
     delivery = run()
-    lapse(first)
+    expire_leases(first)
     assert lifecycle.presume_dead(10) == 0  # its duration has not passed
-    lapse_slots(first)
+    expire_slot_leases(first)
     assert lifecycle.presume_dead(10) == 1
     assert (state(first), state(second)) == ("ready", "ready")
     assert slots("a") == {second: 1}
@@ -243,7 +243,7 @@ def test_a_running_holder_that_falls_silent_is_presumed_dead():
 def test_a_holder_that_beats_is_never_presumed_dead():
     first = enqueue(one, "a")
     run()
-    lapse_slots(first)
+    expire_slot_leases(first)
     assert lifecycle.presume_dead(10) == 0
     assert slots("a") == {first: 1}
 
@@ -351,5 +351,5 @@ def test_an_enqueue_into_a_paused_queue_does_not_pass_over_all_that_wait_there()
     assert [query["sql"] for query in asked if "FROM pgbus_blocked_executions" in query["sql"]] == []
     assert (state(enqueue(one, "b")), state(stopped)) == ("ready", "parked")
     lifecycle.resume_queue("slow")
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert state(stopped) == "ready"

@@ -21,19 +21,19 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency
 from django_pgbus.concurrency import slots as slots_module
-from django_pgbus.concurrency.slots import Terms
+from django_pgbus.concurrency.slots import DeclaredLimit
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import constraints, lifecycle
 from django_pgbus.tasks.outcomes import HeldMessage
-from django_pgbus.tasks.sweeps import GoOn, KeyReaper, SlotReaper
+from django_pgbus.tasks.sweeps import KeyReaper, PromotionSweep, SlotReaper
 from django_pgbus.uniqueness.keys import discard_lock
 from tests.constrained import (
     alone,
     alone_and_one,
     alone_or_none,
-    lapse_slots,
+    expire_slot_leases,
     one,
     one_or_error,
     unique,
@@ -111,7 +111,7 @@ class Machine(RuleBasedStateMachine):
         self.numbers: dict[int, int] = {}
         self.doubled: set[str] = set()  # keys whose lock a person discarded
         self.nobody_looked = False
-        self.sweep = GoOn()
+        self.sweep = PromotionSweep()
 
     # --- producers ------------------------------------------------------------------------------------
 
@@ -159,7 +159,7 @@ class Machine(RuleBasedStateMachine):
     def one_beats(self, data):
         run = data.draw(st.sampled_from(self.runs))
         run.superseded = False
-        held = Held()
+        held = HeldDeliveries()
         held.add([run])
         heartbeat.renew(held, LEASE)
 
@@ -171,7 +171,7 @@ class Machine(RuleBasedStateMachine):
         lapse_if(run)
         self.nobody_looked = True  # Silence is found out by the sweep.
         if slot_too:
-            lapse_slots(run.id)
+            expire_slot_leases(run.id)
         if then == "look":
             self.somebody_looks()
         elif then == "sweep":
@@ -302,7 +302,7 @@ class Machine(RuleBasedStateMachine):
     @invariant()
     def nobody_waits_for_what_is_free(self):
         if not self.nobody_looked:
-            assert slots_module.look(["a", "b", "g", "limit-v"], constraints.terms_of) == {}
+            assert slots_module.find_promotable(["a", "b", "g", "limit-v"], constraints.limit_for_parked) == {}
             assert not execute(WAITING_FOR_A_FREE_KEY)
 
     def teardown(self):
@@ -351,15 +351,15 @@ def lapse_all() -> None:
 @pytest.mark.timeout(3600)
 def test_limits_do_what_they_promise(monkeypatch):
     Machine.limits = {}
-    real = constraints.terms_of
+    real = constraints.limit_for_parked
 
-    def declared(path: str, text: str) -> Terms:
+    def declared(path: str, text: str) -> DeclaredLimit:
         terms = real(path, text)
         limit = constraints.read(text).limit
         assert limit is not None
-        return Terms(name="", to=Machine.limits.get(limit.key, terms.to), duration=terms.duration)
+        return DeclaredLimit(name="", to=Machine.limits.get(limit.key, terms.to), duration=terms.duration)
 
-    monkeypatch.setattr(constraints, "terms_of", declared)
+    monkeypatch.setattr(constraints, "limit_for_parked", declared)
     run_state_machine_as_test(
         Machine,
         settings=settings(

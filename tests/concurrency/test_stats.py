@@ -9,13 +9,13 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.concurrency import stats
-from django_pgbus.concurrency.stats import Holder, Lease
+from django_pgbus.concurrency.stats import Lease, SlotHolder
 from django_pgbus.models import Semaphore
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.constrained import claim_and_pick_up, enqueue, one_or_error, two
-from tests.line import COMMITTED, long_up  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("stats_long_up")]
@@ -100,12 +100,12 @@ def test_holders_beat_or_wait_or_are_silent() -> None:
     assert rows.now() - found.silent_since == pytest.approx(timedelta(minutes=30), abs=timedelta(seconds=30))
     assert found.leased == {f"{beating.pk}:1"}
     assert found.holders == (
-        Holder(message=beating.pk, lease=Lease.BEATING, in_line=True),
-        Holder(message=waiting.pk, lease=Lease.WAITING, in_line=True),
-        Holder(message=later.pk, lease=Lease.WAITING, in_line=False),
-        Holder(message=lapsed.pk, lease=Lease.SILENT, in_line=True),
-        Holder(message=presumed.pk, lease=Lease.SILENT, in_line=True),
-        Holder(message=released.pk, lease=Lease.SILENT, in_line=True),
+        SlotHolder(message=beating.pk, lease=Lease.BEATING, in_line=True),
+        SlotHolder(message=waiting.pk, lease=Lease.WAITING, in_line=True),
+        SlotHolder(message=later.pk, lease=Lease.WAITING, in_line=False),
+        SlotHolder(message=lapsed.pk, lease=Lease.SILENT, in_line=True),
+        SlotHolder(message=presumed.pk, lease=Lease.SILENT, in_line=True),
+        SlotHolder(message=released.pk, lease=Lease.SILENT, in_line=True),
     )
 
 
@@ -149,15 +149,15 @@ def test_at_most_twenty_holders_of_a_key_are_named() -> None:
 
 
 def test_of_one_key_by_itself_every_run_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats.described, "__defaults__", (2,))
+    monkeypatch.setattr(stats.describe_keys, "__defaults__", (2,))
     for ordinal in range(1, 6):
         rows.a_beating_slot(rows.a_running().pk, ordinal=ordinal)
     assert (len(stats.busiest()[0].leased), len(one().leased)) == (2, 5)
 
 
 def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "LIMIT", 3)
-    monkeypatch.setattr(stats, "WAITERS", 3)
+    monkeypatch.setattr(stats, "MAX_COUNT", 3)
+    monkeypatch.setattr(stats, "MAX_WAITERS", 3)
     for ordinal in range(1, 5):
         rows.a_parked()
         rows.a_parked("u", waits_for="key")

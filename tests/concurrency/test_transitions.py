@@ -24,28 +24,28 @@ from tests.constrained import (
     alone,
     alone_and_one,
     enqueue,
-    lapse_slots,
+    expire_job_and_slot_leases,
+    expire_slot_leases,
     make_parked_due,
     one,
-    silence,
     unique,
 )
 from tests.line import (
     COMMITTED,
     LEASE,
     claim,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
-    long_up,  # noqa: F401
+    long_server_uptime,  # noqa: F401
     release,
     snooze,
     state,
     succeed,
 )
-from tests.races.guards import as_if_it_died_before_it_looked
+from tests.races.guards import skipping_promotion_check
 
 pytestmark = COMMITTED
 
@@ -117,7 +117,7 @@ class Job:
     def nowhere(self) -> None: ...
 
     def parked(self) -> None:
-        with as_if_it_died_before_it_looked():
+        with skipping_promotion_check():
             self.id = enqueue(BLOCKED[self.strategy], *ARGS)
 
     def parked_until_due(self) -> None:
@@ -169,7 +169,7 @@ class Job:
     # --- what is done with it
 
     def enqueue(self, tasks: Any, after: float | None = None) -> None:
-        with as_if_it_died_before_it_looked():
+        with skipping_promotion_check():
             self.id = enqueue(tasks[self.strategy], *ARGS, after=after)
 
     def pick_up(self) -> Any:
@@ -185,7 +185,7 @@ class Job:
         assert self.pick_up().parked == [self.delivery]
 
     def beat(self) -> None:
-        lapse_slots(self.id)
+        expire_slot_leases(self.id)
         before = Slot.objects.get(message_id=self.id).leased_until
         message = Message.objects.get(id=self.id).leased_until
         assert heartbeat.renew(holding(self.delivery), LEASE).superseded == []
@@ -199,19 +199,19 @@ class Job:
 
     def released_by_a_look(self) -> None:
         position = Message.objects.get(id=self.id).position
-        lapse(self.id)
+        expire_leases(self.id)
         assert release(self.id) == [self.id]
         row = Message.objects.get(id=self.id)
         assert (row.suspect, row.position > position) == (True, True)
         if self.strategy == WHILE:
-            assert unique_keys.silent(["a"], LEASE), "it can be taken over"
+            assert unique_keys.expired_holders(["a"], LEASE), "it can be taken over"
 
     def presumed_dead(self) -> None:
-        silence(self.delivery)
+        expire_job_and_slot_leases(self.delivery)
         lifecycle.presume_dead(10)
 
     def lapse(self) -> None:
-        lapse(self.id)
+        expire_leases(self.id)
         release(self.id)
 
     def redrive(self) -> None:
@@ -463,7 +463,7 @@ def test_a_parked_row_carries_all_that_the_message_had() -> None:
     before = Message.objects.values().get(id=id)
     Slot.objects.all().delete()
     (delivery,) = claim()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         assert lifecycle.pick_up([delivery]).parked == [delivery]
     parked = BlockedExecution.objects.values().get(id=id)
     lifecycle.let_in(["a"])

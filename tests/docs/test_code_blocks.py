@@ -13,7 +13,7 @@ from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
 from tests.docs.pages import all_blocks, blocks_of
 from tests.scheduled import no_schedules_in_code
-from tests.streams.following import nothing_declared
+from tests.streams.following import empty_registries
 
 PYTHON = all_blocks("python")
 RUN_PAGES = sorted({block.page for block in PYTHON if block.mark == "run"})
@@ -33,7 +33,7 @@ def module(request: pytest.FixtureRequest) -> Iterator[ModuleType]:
     made = ModuleType("docs_" + request.param.removesuffix(".md").replace("/", "_").replace("-", "_"))
     made.__file__ = f"docs/{request.param}"
     sys.modules[made.__name__] = made
-    with nothing_declared(), no_schedules_in_code():
+    with empty_registries(), no_schedules_in_code():
         yield made
     del sys.modules[made.__name__]
     handlers.clear()

@@ -19,8 +19,8 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.models import Subscription
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle, outcomes
-from django_pgbus.tasks.execution.executor import Executor, Outcome, Run
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.policy import Policy
 from tests.line import claim
 
@@ -191,17 +191,17 @@ def take(*levels: Level) -> list[Delivery]:
 
 def run(delivery: Delivery) -> Outcome:
     """Run a delivery with the worker's executor and store its outcome."""
-    executor = Executor(worker="w", watch=Watch())
+    executor = Executor(worker="w", watch=TimeoutWatch())
     outcome: Any = executor.prepare(delivery)
-    if isinstance(outcome, Run):
+    if isinstance(outcome, JobRun):
         is_async = outcome.runnable.is_async
         outcome = Context().run(async_to_sync(executor.arun), outcome) if is_async else outcome.sync()
     match outcome:
         case outcomes.Success():
             lifecycle.succeed([outcome], time.monotonic())
-        case outcomes.PutOff():
+        case outcomes.Rescheduled():
             lifecycle.put_off([outcome], time.monotonic())
-        case outcomes.GaveUp():
+        case outcomes.DeadLettered():
             lifecycle.give_up([outcome], time.monotonic())
     return outcome  # type: ignore[no-any-return]
 

@@ -42,7 +42,7 @@ from tests.line import (
     give_up,
     hand_back,
     holding,
-    long_up,  # noqa: F401  (a fixture)
+    long_server_uptime,  # noqa: F401  (a fixture)
     release,
     snooze,
     succeed,
@@ -333,7 +333,7 @@ class Machine(RuleBasedStateMachine):
 @pytest.mark.races
 @pytest.mark.timeout(3600)
 def test_events_are_done_once_whatever_happens(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "10ms")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "10ms")
     subscriptions.declare(handlers[path] for path in PATHS)
     Machine.other = Session()
     try:

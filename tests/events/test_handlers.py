@@ -22,12 +22,12 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message, Processe
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import TaskResultDoesNotExist, task_backends, task_enqueued, task_finished, task_started
 from django_pgbus.tasks.execution import runnable
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.tasks.redaction.payload_keys import masked
 from tests.events import examples
 from tests.events.examples import Notes, ends, nobody_subscribed, note, path_of, run, run_all, seen, take  # noqa: F401
 from tests.events.test_publishing import heard
-from tests.line import long_up, make_due  # noqa: F401
+from tests.line import long_server_uptime, make_due  # noqa: F401
 from tests.running import run_burst
 from tests.sessions import execute
 
@@ -377,7 +377,7 @@ class TestRunning:
     def test_one_handler_s_failure_repeats_only_itself(self):
         subscriptions.declare([examples.a_handler(path_of(note), "examples.fails")])
         assert publish("examples.fails") == 2
-        assert sorted(type(outcome).__name__ for outcome in run_all()) == ["PutOff", "Success"]
+        assert sorted(type(outcome).__name__ for outcome in run_all()) == ["Rescheduled", "Success"]
         make_due(Delayed.objects.get().id)
         lifecycle.move_due(["@events"])
         assert [outcome.delivery.task for outcome in run_all()] == [path_of(examples.fails)]
@@ -388,7 +388,7 @@ class TestRunning:
         waits = []
         for _ in range(2):
             (outcome,) = run_all()
-            assert (type(outcome), outcome.reason) == (PutOff, "retry")
+            assert (type(outcome), outcome.reason) == (Rescheduled, "retry")
             waits.append(outcome.delay)
             row = Delayed.objects.get()
             assert (row.event_id, row.topic, row.reason) == (id, "examples.fails", "retry")
@@ -397,7 +397,7 @@ class TestRunning:
         (outcome,) = run_all()
         assert waits == [7.5, 60.0]
         assert seen == [("ValueError", 1), ("ValueError", 2), ("ValueError", 3)]
-        assert (type(outcome), outcome.reason) == (GaveUp, "gave_up")
+        assert (type(outcome), outcome.reason) == (DeadLettered, "gave_up")
         letter = DeadLetter.objects.get()
         assert (letter.event_id, letter.topic, letter.reason, letter.attempts) == (id, "examples.fails", "gave_up", 3)
         assert [error["attempt"] for error in letter.errors] == [1, 2, 3]
@@ -426,12 +426,12 @@ class TestRunning:
         monkeypatch.setattr(examples, "note", raises)
         publish("examples.note")
         (outcome,) = run_all()
-        assert type(outcome) is (GaveUp if setting == 1 else PutOff)
+        assert type(outcome) is (DeadLettered if setting == 1 else Rescheduled)
 
     def test_snooze_costs_no_attempt_and_gives_its_claim_back(self):
         publish("examples.snoozes")
         (outcome,) = run_all()
-        assert (type(outcome), outcome.reason, outcome.delay) == (PutOff, "snoozed", 120.0)
+        assert (type(outcome), outcome.reason, outcome.delay) == (Rescheduled, "snoozed", 120.0)
         row = Delayed.objects.get()
         assert (row.attempts, row.reason, row.errors or []) == (0, "snoozed", [])
         assert not ProcessedEvent.objects.exists()
@@ -461,7 +461,7 @@ class TestRunning:
             publish("examples.note", event_id=(id := uuid.uuid4()))
             execute("UPDATE pgbus_messages SET payload = %s::json WHERE event_id = %s", [payload, id])
             (outcome,) = run_all()
-            assert (type(outcome), outcome.reason) == (PutOff, "retry")
+            assert (type(outcome), outcome.reason) == (Rescheduled, "retry")
             error = json.loads(outcome.error)
             assert error["exception"] == f"{InvalidPayload.__module__}.InvalidPayload"
             assert (
@@ -595,7 +595,7 @@ def test_a_receiver_that_fails_does_not_fail_the_run():
         signal.connect(fails)
     for topic in ("examples.note", "examples.anote", "examples.fails"):
         publish(topic)
-    assert sorted(type(outcome).__name__ for outcome in run_all()) == ["PutOff", "Success", "Success"]
+    assert sorted(type(outcome).__name__ for outcome in run_all()) == ["Rescheduled", "Success", "Success"]
 
 
 def test_a_payload_is_shown_with_what_is_sensitive_masked():

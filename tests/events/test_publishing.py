@@ -16,8 +16,8 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import InvalidPayload, apublish, apublish_many, publish, publish_many, signals
 from django_pgbus.events import event as event_module
 from django_pgbus.events import subscriptions
-from django_pgbus.events.publishing import CHUNK
-from django_pgbus.events.running import event_of, opened
+from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
+from django_pgbus.events.running import decode_event, event_of
 from django_pgbus.exceptions import InvalidTopic
 from django_pgbus.idempotency.sweeps import sum_counts
 from django_pgbus.models import Delayed, EventCount, Message
@@ -25,7 +25,7 @@ from django_pgbus.models import Level as LevelRow
 from django_pgbus.queues import wake
 from tests.events import examples
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, run_all, seen, take  # noqa: F401
-from tests.line import COMMITTED, long_up  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("nobody_subscribed")]
@@ -43,7 +43,7 @@ def heard(signal):
 
 
 def payload(row):
-    return opened(row.payload if isinstance(row.payload, str) else json.dumps(row.payload))[0]
+    return decode_event(row.payload if isinstance(row.payload, str) else json.dumps(row.payload))[0]
 
 
 def copies():
@@ -77,13 +77,13 @@ def test_one_statement_for_many_events_and_the_counts_in_their_order():
 
 def test_more_than_fit_into_one_statement_are_published_all_or_none():
     many_handlers(1, "orders.*")
-    number = CHUNK * 2 + 1
+    number = MAX_EVENTS_PER_STATEMENT * 2 + 1
     with CaptureQueriesContext(connection) as queries:
         assert publish_many((f"orders.n{n}", n) for n in range(number)) == [1] * number
     assert len([query for query in queries if "pgbus_subscriptions" in query["sql"]]) == 3
     assert [payload(copy) for copy in copies()] == list(range(number))
     with pytest.raises(InvalidTopic):
-        publish_many([*[("orders.a", 1)] * CHUNK, ("orders..a", 2)])
+        publish_many([*[("orders.a", 1)] * MAX_EVENTS_PER_STATEMENT, ("orders..a", 2)])
     assert Message.objects.count() == number
 
 
@@ -533,16 +533,16 @@ def test_with_autocommit_off_it_is_published_with_the_caller_s_commit(notes):
 
         def off():
             transaction.set_autocommit(False)
-            return publish("orders"), publish_many([("orders", n) for n in range(CHUNK + 1)])[-1]
+            return publish("orders"), publish_many([("orders", n) for n in range(MAX_EVENTS_PER_STATEMENT + 1)])[-1]
 
         assert other.do(off) == (1, 1)
         assert not copies()
         other.do(transaction.commit)
-        assert len(copies()) == CHUNK + 2
+        assert len(copies()) == MAX_EVENTS_PER_STATEMENT + 2
         other.do(off)
         other.do(transaction.rollback)
         other.do(transaction.set_autocommit, True)
-    assert len(copies()) == CHUNK + 2
+    assert len(copies()) == MAX_EVENTS_PER_STATEMENT + 2
     assert not notes  # Django runs no hooks there; a poll finds it.
 
 

@@ -21,7 +21,7 @@ from tests import eventful, jobs
 from tests.events import examples
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, path_of  # noqa: F401
 from tests.events.test_publishing import heard
-from tests.line import COMMITTED, long_up  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 from tests.running import run_burst
 from tests.sessions import sessions
 

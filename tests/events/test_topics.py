@@ -257,8 +257,8 @@ def test_a_member_of_an_enum_of_texts_is_its_text(member):
 
 def test_what_is_refused_is_not_kept():
     """A mistake that makes topics out of documents must not fill the memory with them."""
-    topics._wrong_word.cache_clear()
+    topics._word_problem.cache_clear()
     for size in (256, 100_000):
         with pytest.raises(InvalidTopic):
             check_topic("x" * size)
-    assert topics._wrong_word.cache_info().currsize == 0
+    assert topics._word_problem.cache_info().currsize == 0

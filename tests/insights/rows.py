@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django_pgbus.insights.histogram import BUCKETS, bucket
-from django_pgbus.insights.recording import Tally, Verdict
+from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.queues.message import Delivery, Level
 from tests.sessions import execute
 
@@ -70,7 +70,7 @@ def a_delivery(task: str = "t", queue: str = "default", waited: float | None = 0
     return Delivery(**{**defaults, **fields})
 
 
-def write(*tasks: str, verdict: Verdict = Verdict.SUCCEEDED, ran_for: float = 0.02) -> int:
+def write(*tasks: str, verdict: RunOutcome = RunOutcome.SUCCEEDED, ran_for: float = 0.02) -> int:
     """Record one run of each task, as a worker would, and write the statistics to the database."""
     tally = Tally()
     for task in tasks:

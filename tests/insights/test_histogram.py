@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from django_pgbus.insights.histogram import BOUNDS, BUCKETS, NONE, bucket, percentile
+from django_pgbus.insights.histogram import BOUNDS, BUCKETS, EMPTY_HISTOGRAM, bucket, percentile
 
 DURATIONS = st.lists(st.floats(min_value=0, max_value=5000) | st.sampled_from(BOUNDS), min_size=1, max_size=200)
 SHARES = st.floats(min_value=0, max_value=1)
@@ -28,7 +28,7 @@ def test_a_bound_belongs_to_its_bucket_and_what_is_longer_to_the_next(number, bo
 
 
 def test_there_is_a_bucket_for_nothing_and_one_beyond():
-    assert (bucket(0.0), bucket(1e9), BUCKETS) == (0, len(BOUNDS), len(NONE))
+    assert (bucket(0.0), bucket(1e9), BUCKETS) == (0, len(BOUNDS), len(EMPTY_HISTOGRAM))
 
 
 @given(DURATIONS, SHARES)
@@ -57,18 +57,18 @@ def test_all_of_them_took_at_most_as_long_as_the_longest(durations):
 
 
 def test_within_a_bucket_it_is_interpolated():
-    counts = [*NONE]
+    counts = [*EMPTY_HISTOGRAM]
     counts[bucket(0.2)] = 100  # between 0.1 and 0.25
     assert percentile(counts, 0.5) == pytest.approx(0.175)
     assert percentile(counts, 0.5, 0.2) == pytest.approx(0.15), "they end at the longest"
 
 
 def test_of_nothing_there_is_none():
-    assert percentile(NONE, 0.95, 0.0) is None
+    assert percentile(EMPTY_HISTOGRAM, 0.95, 0.0) is None
 
 
 def test_beyond_the_last_bound_nothing_but_the_longest_is_known():
-    counts = [*NONE]
+    counts = [*EMPTY_HISTOGRAM]
     counts[-1] = 2
     assert percentile(counts, 0.95) == 1800
     assert percentile(counts, 1.0, 4000.0) == 4000

@@ -10,8 +10,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.insights import stats
-from django_pgbus.insights.histogram import NONE
-from django_pgbus.insights.stats import NOTHING, Runs, Window, by_queue, by_task, overall, rates, series, totals
+from django_pgbus.insights.histogram import EMPTY_HISTOGRAM
+from django_pgbus.insights.stats import NO_RUNS, Runs, Window, by_queue, by_task, overall, rates, series, totals
 from tests.insights.rows import a_row
 from tests.sessions import execute
 
@@ -22,8 +22,8 @@ SPANS = ["raw", "minute", "ten_minutes", "hour"]
 
 
 def runs(**fields):
-    defaults = {"run": NONE, "wait": NONE}
-    return Runs(**{**{name: getattr(NOTHING, name) for name in Runs.__slots__}, **defaults, **fields})
+    defaults = {"run": EMPTY_HISTOGRAM, "wait": EMPTY_HISTOGRAM}
+    return Runs(**{**{name: getattr(NO_RUNS, name) for name in Runs.__slots__}, **defaults, **fields})
 
 
 def test_a_window_is_so_many_whole_steps():
@@ -36,10 +36,17 @@ def test_a_window_is_so_many_whole_steps():
 
 def test_rates_and_averages_of_what_ran():
     found = runs(
-        succeeded=6, failed=2, dead=1, snoozed=1, superseded=5, handed_back=5, run=(2, 2, *NONE[2:]), run_seconds=8.0
+        succeeded=6,
+        failed=2,
+        dead=1,
+        snoozed=1,
+        superseded=5,
+        handed_back=5,
+        run=(2, 2, *EMPTY_HISTOGRAM[2:]),
+        run_seconds=8.0,
     )
     assert (found.number, found.failure_rate, found.run_average, found.wait_average) == (10, 0.3, 2.0, None)
-    assert (NOTHING.number, NOTHING.failure_rate, NOTHING.run_average, NOTHING.run_percentile(0.5)) == (
+    assert (NO_RUNS.number, NO_RUNS.failure_rate, NO_RUNS.run_average, NO_RUNS.run_percentile(0.5)) == (
         0,
         0.0,
         None,
@@ -48,14 +55,18 @@ def test_rates_and_averages_of_what_ran():
 
 
 def test_no_percentile_is_above_the_longest():
-    found = runs(longest=0.3, run=(*NONE[:6], 10, *NONE[7:]), wait=(*NONE[:6], 10, *NONE[7:]))
+    found = runs(
+        longest=0.3,
+        run=(*EMPTY_HISTOGRAM[:6], 10, *EMPTY_HISTOGRAM[7:]),
+        wait=(*EMPTY_HISTOGRAM[:6], 10, *EMPTY_HISTOGRAM[7:]),
+    )
     assert found.run_percentile(0.99) == pytest.approx(0.25 + 0.05 * 0.99)
     assert found.wait_percentile(0.99) == pytest.approx(0.25 + 0.25 * 0.99)
 
 
 @pytest.mark.parametrize("window", EVERY)
 def test_where_nothing_ran_all_is_nothing(window):
-    assert overall(window) == NOTHING
+    assert overall(window) == NO_RUNS
     assert (by_task(window), by_queue(window), totals(), rates()) == ([], [], [], {})
     points = series(window)
     assert len(points) == window.seconds // window.step

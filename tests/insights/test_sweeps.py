@@ -7,7 +7,7 @@ import random
 import pytest
 
 from django_pgbus.insights import sweeps
-from django_pgbus.insights.recording import Verdict
+from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.insights.stats import totals
 from django_pgbus.models import RunCount
 from tests.insights.rows import NUMBERS, a_row, in_spans, in_totals, rows, write
@@ -39,9 +39,9 @@ def scattered(resolution, number=200, seed=1, days=9):
 
 
 @pytest.mark.parametrize("sweep", SUMS, ids=lambda sweep: sweep.__name__)
-@pytest.mark.parametrize("limit", [7, sweeps.BATCH])
+@pytest.mark.parametrize("limit", [7, sweeps.MAX_ROWS])
 def test_the_sums_are_the_same_before_and_after(sweep, limit, monkeypatch):
-    monkeypatch.setattr(sweeps, "BATCH", limit)
+    monkeypatch.setattr(sweeps, "MAX_ROWS", limit)
     scattered(FROM[sweep])
     spans, all_time = in_spans(), in_totals()
     while (number := sweep()) == limit:
@@ -111,7 +111,7 @@ def test_only_spans_that_are_over_for_long_enough(sweep, younger, older):
     ids=lambda value: getattr(value, "__name__", value),
 )
 def test_what_is_old_is_forgotten_and_nothing_else(sweep, resolution, younger, older, monkeypatch):
-    monkeypatch.setattr(sweeps, "BATCH", 2)
+    monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     for one in ("raw", "minute", "ten_minutes", "hour", "total"):
         a_row(younger, one)
         if one != resolution:
@@ -151,7 +151,7 @@ def test_whatever_runs_in_between_totals_never_go_down():
             case 0:
                 expected += write("a", "b")
             case 1:
-                expected += write("a", verdict=Verdict.FAILED, ran_for=3.0)
+                expected += write("a", verdict=RunOutcome.FAILED, ran_for=3.0)
             case 2:
                 # Time goes by.
                 execute(

@@ -29,7 +29,7 @@ from tests import constrained
 from tests.observability import traced
 from tests.running import run_burst
 from tests.sessions import execute
-from tests.streams.following import a_stream, nothing_declared
+from tests.streams.following import a_stream, empty_registries
 
 MODULE = traced.__name__
 pytestmark = pytest.mark.django_db
@@ -277,7 +277,7 @@ def test_members_of_an_asynchronous_block(spans):
 
 
 def test_the_handler_of_a_stream_has_a_span_for_each_range(spans):
-    with nothing_declared():
+    with empty_registries():
         stream = a_stream("traced", entries=4)
         consume("traced", group="ones")(handle_entry)
         consume_stream("traced", "ones")
@@ -497,7 +497,7 @@ def test_a_propagator_that_breaks_changes_nothing(spans, announced, monkeypatch)
 
 def test_a_handler_of_a_stream_handles_beside_a_broken_tracer(spans):
     spans.provider.add_span_processor(Breaks())
-    with nothing_declared():
+    with empty_registries():
         a_stream("traced", entries=2)
         consume("traced", group="ones")(handle_entry)
         assert consume_stream("traced", "ones") == 2

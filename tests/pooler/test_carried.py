@@ -11,9 +11,9 @@ from django.db import connections, transaction
 
 from django_pgbus.postgres import Statement, listen, pooler
 from django_pgbus.postgres.own_connection import (
-    IMPATIENT,
+    BASE_SETTINGS,
     PIN_PLANS,
-    SETTLED_IN,
+    STATEMENT_TIMEOUT,
     close,
     own_connection,
     prepare_statements,
@@ -45,9 +45,9 @@ def own() -> Iterator[Any]:
 
 
 def hold(own: Any) -> None:
-    SETTLED_IN.hold()
+    BASE_SETTINGS.hold()
     PIN_PLANS.hold()
-    IMPATIENT.hold(milliseconds="4321")
+    STATEMENT_TIMEOUT.hold(milliseconds="4321")
     prepare_statements(own)
 
 

@@ -14,7 +14,7 @@ class ProcessesConfig(AppConfig):
         if getattr(settings, "HARD_MARGIN", None) is not None:
             from django_pgbus.tasks.execution import timeouts
 
-            timeouts.HARD_MARGIN = settings.HARD_MARGIN
+            timeouts.HARD_MARGIN_SECONDS = settings.HARD_MARGIN
         if getattr(settings, "SWEEP_EVERY", None) is not None:
             from django_pgbus.worker.loops import sweeps  # Patch before the dispatcher reads the sweeps.
 

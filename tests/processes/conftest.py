@@ -25,7 +25,7 @@ def runworker(
     `pgbus` and `settings` override the worker's settings, and `database_more` extends its DATABASES entry.
     `hard_margin` and `sweep_every` are in seconds.
     """
-    monkeypatch.setattr(wake, "_sent", wake._Sent())  # Forget notifications sent by earlier tests.
+    monkeypatch.setattr(wake, "_sent", wake._RecentlySent())  # Forget notifications sent by earlier tests.
     prepare_runs()
     with started(tmp_path, connection.settings_dict) as start:
         yield start
@@ -38,7 +38,7 @@ def server(django_db_blocker: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[
         find_binaries()
     except EmbeddedPostgresError as error:
         pytest.skip(str(error))
-    monkeypatch.setattr(wake, "_sent", wake._Sent())
+    monkeypatch.setattr(wake, "_sent", wake._RecentlySent())
     with django_db_blocker.unblock(), own_server() as server:
         yield server
 

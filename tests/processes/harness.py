@@ -23,7 +23,7 @@ from tests.processes import tasks
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = Path(__file__).with_name("manage.py")
-PATIENCE = 40.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
+TIMEOUT_SECONDS = 40.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
 JOBS = "the jobs of a worker"  # application_name of job connections. The worker's own start with "pgbus".
 SESSIONS = f"""
     FROM pg_stat_activity
@@ -35,7 +35,7 @@ SESSIONS = f"""
 T = TypeVar("T")
 
 
-def until(true: Callable[[], T], seconds: float = PATIENCE) -> T:
+def until(true: Callable[[], T], seconds: float = TIMEOUT_SECONDS) -> T:
     """Poll until the callable returns a true value, and return that value. Fail the test on timeout."""
     deadline = time.monotonic() + seconds
     while not (result := true()):
@@ -225,7 +225,7 @@ class RunWorker:
         self._known |= set(found)
         return sorted(found)
 
-    def ready(self, processes: int = 1, seconds: float = PATIENCE) -> list[int]:
+    def ready(self, processes: int = 1, seconds: float = TIMEOUT_SECONDS) -> list[int]:
         """Wait until this many worker processes have registered in the database, and return their pids."""
 
         def working() -> list[int]:
@@ -239,16 +239,16 @@ class RunWorker:
     def send(self, number: int) -> None:
         self.process.send_signal(number)
 
-    def wait(self, seconds: float = PATIENCE) -> int:
+    def wait(self, seconds: float = TIMEOUT_SECONDS) -> int:
         """Wait for `runworker` to exit and return its exit code."""
         return self.process.wait(seconds)
 
-    def stop(self, seconds: float = PATIENCE) -> int:
+    def stop(self, seconds: float = TIMEOUT_SECONDS) -> int:
         """Send SIGTERM to `runworker` and return its exit code."""
         self.send(signal.SIGTERM)
         return self.wait(seconds)
 
-    def until_logged(self, text: str, seconds: float = PATIENCE) -> None:
+    def until_logged(self, text: str, seconds: float = TIMEOUT_SECONDS) -> None:
         until(lambda: text in self.log, seconds)
 
     def end(self) -> None:
@@ -257,7 +257,7 @@ class RunWorker:
             self.children()
         if self.process.poll() is None:
             self.process.kill()
-        self.process.wait(PATIENCE)
+        self.process.wait(TIMEOUT_SECONDS)
         for pid in self._known:
             if alive(pid) and _is_spawned(pid):
                 with contextlib.suppress(ProcessLookupError):
@@ -265,7 +265,7 @@ class RunWorker:
         until(lambda: not any(alive(pid) and _is_spawned(pid) for pid in self._known))
 
 
-def described(settings: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:
+def subprocess_database_settings(settings: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:
     """Return a serializable DATABASES entry for a subprocess. `more` overrides its keys and extends its OPTIONS."""
     kept = ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT", "CONN_MAX_AGE", "CONN_HEALTH_CHECKS")
     options = {**settings["OPTIONS"], "application_name": JOBS, **more.get("OPTIONS", {})}
@@ -284,7 +284,9 @@ def started(folder: Path, settings: dict[str, Any], *, tell: bool = True) -> Ite
     workers: list[RunWorker] = []
 
     def start(*arguments: str, database_more: dict[str, Any] | None = None, **worker_settings: Any) -> RunWorker:
-        worker = RunWorker(folder, described(settings, database_more or {}), *arguments, **worker_settings)
+        worker = RunWorker(
+            folder, subprocess_database_settings(settings, database_more or {}), *arguments, **worker_settings
+        )
         workers.append(worker)
         return worker
 

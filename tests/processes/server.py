@@ -17,7 +17,7 @@ from django.db.utils import load_backend
 
 from django_pgbus.embedded import EmbeddedPostgres
 from tests.processes.harness import prepare_runs
-from tests.settings import place_for_a_run
+from tests.settings import temporary_server_directory
 
 # With synchronous_commit on, commits reach the operating system and so survive a kill of the server.
 SETTINGS = {"fsync": "off", "synchronous_commit": "on", "full_page_writes": "on"}
@@ -27,7 +27,7 @@ class Server:
     """A dedicated server and the database settings that workers use to connect to it."""
 
     def __init__(self, place: Path | None = None, options: Mapping[str, str] = SETTINGS) -> None:
-        folder = (place or place_for_a_run()) / f"pgbus-away-{secrets.token_hex(4)}"
+        folder = (place or temporary_server_directory()) / f"pgbus-away-{secrets.token_hex(4)}"
         self.postgres = EmbeddedPostgres(folder, keep=False)
         self.options = options
         self.postgres.start(**options)

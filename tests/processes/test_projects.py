@@ -12,7 +12,7 @@ import django
 import pytest
 from django.db import connection
 
-from tests.processes.harness import ROOT, described
+from tests.processes.harness import ROOT, subprocess_database_settings
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -63,7 +63,7 @@ CONFIGURE = (
 class Project:
     def __init__(self, folder):
         self.folder = folder
-        self.database = described(connection.settings_dict, {})
+        self.database = subprocess_database_settings(connection.settings_dict, {})
         self.write("jobs.py", JOBS)
         self.configure()
 

@@ -11,7 +11,7 @@ from django_pgbus.queues import wake
 from django_pgbus.streams import logs
 from tests.processes.harness import started
 from tests.processes.server import SETTINGS, own_server
-from tests.streams.following import nothing_declared
+from tests.streams.following import empty_registries
 from tools.storm.stream_books import checks
 from tools.storm.streams import SERVER, Plan, Storm
 
@@ -27,10 +27,10 @@ def test_a_stream_in_a_storm(tmp_path, django_db_blocker, monkeypatch):
         find_binaries()
     except EmbeddedPostgresError as error:
         pytest.skip(str(error))
-    monkeypatch.setattr(wake, "_sent", wake._Sent())
+    monkeypatch.setattr(wake, "_sent", wake._RecentlySent())
     logs.forget()
     with (
-        nothing_declared(),
+        empty_registries(),
         django_db_blocker.unblock(),
         own_server(options={**SETTINGS, **SERVER}) as server,
         started(tmp_path, server.settings) as start,

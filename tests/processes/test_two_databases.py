@@ -8,14 +8,14 @@ from django.db import connections
 from django.test import override_settings
 
 from tests.processes import tasks
-from tests.processes.harness import described, until
+from tests.processes.harness import subprocess_database_settings, until
 
 ALIASES = ("default", "other")
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, databases=ALIASES)]
 
 
 def test_each_worker_works_on_the_jobs_of_its_alias(runworker):
-    databases = {alias: described(connections[alias].settings_dict, {}) for alias in ALIASES}
+    databases = {alias: subprocess_database_settings(connections[alias].settings_dict, {}) for alias in ALIASES}
     # The example's transactional tasks need the alias of its models.
     apps = [app for app in settings.INSTALLED_APPS if app != "shop"]
     for alias in ALIASES:

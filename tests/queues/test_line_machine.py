@@ -18,17 +18,17 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues import wake
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from tests.line import (
     COMMITTED,
     LEASE,
     claim,
+    expire_leases,
     fail,
     give_up,
     hand_back,
-    lapse,
     make_due,
     put,
     release,
@@ -73,7 +73,7 @@ class Task:
 @dataclass
 class Worker:
     id: uuid.UUID = field(default_factory=uuid.uuid4)
-    line: Line = field(default_factory=Line)
+    line: Claimer = field(default_factory=Claimer)
     notes: list = field(default_factory=list)
 
 
@@ -166,7 +166,7 @@ class Machine(RuleBasedStateMachine):
         line.poll(LEVELS, ["a", "b"], LEASE)
 
     def _look(self, worker):
-        worker.line.look_soon()
+        worker.line.rescan_soon()
         polled = worker.line.poll(LEVELS, ["a", "b"], LEASE)
         lapsed = set(polled.lapsed)
         assert lapsed <= {id for id, task in self.tasks.items() if task.lapsed}
@@ -190,7 +190,7 @@ class Machine(RuleBasedStateMachine):
         ids = [id for id, task in self.tasks.items() if task.place == "leased"]
         if ids:
             id = data.draw(st.sampled_from(ids))
-            lapse(id)
+            expire_leases(id)
             self.tasks[id].lapsed = True
 
     @precondition(lambda self: self.runs)
@@ -258,7 +258,7 @@ class Machine(RuleBasedStateMachine):
             self.producers[producer].commit()
             self._born(self.open[producer])
         leased = [id for id, task in self.tasks.items() if task.place == "leased"]
-        lapse(*leased)
+        expire_leases(*leased)
         for id in leased:
             self.tasks[id].lapsed = True
         worker = self.workers[0]
@@ -278,7 +278,7 @@ def test_the_line_does_what_a_plain_model_does(monkeypatch):
     Machine.producers = [Session(), Session()]
     monkeypatch.setattr(line_module, "time", Machine.clock)
     monkeypatch.setattr(wake, "notify", Machine.said.extend)
-    monkeypatch.setattr(wake._Sent, "should_wake", lambda *args: True)
+    monkeypatch.setattr(wake._RecentlySent, "should_wake", lambda *args: True)
     try:
         run_state_machine_as_test(
             Machine,

@@ -47,7 +47,7 @@ def test_what_is_older_than_promised_goes_and_the_rest_stays(kind):
 
 def test_a_purge_is_bounded(kind, monkeypatch):
     purge, end, age, _model = kind
-    monkeypatch.setattr(sweeps, "BATCH", 10)
+    monkeypatch.setattr(sweeps, "MAX_ROWS_PER_SWEEP", 10)
     ids = put(25)
     end(*claim())
     age(7200, *ids)
@@ -56,7 +56,7 @@ def test_a_purge_is_bounded(kind, monkeypatch):
 
 def test_two_purges_share_the_work_and_wait_for_nobody(kind, monkeypatch):
     purge, end, age, model = kind
-    monkeypatch.setattr(sweeps, "BATCH", 10)
+    monkeypatch.setattr(sweeps, "MAX_ROWS_PER_SWEEP", 10)
     ids = put(15)
     end(*claim())
     age(7200, *ids)
@@ -97,9 +97,9 @@ def test_levels_unused_for_a_day_are_forgotten_and_used_ones_are_not():
     put(queue="unused")
     succeed(*claim(levels=[message.Level("unused", 0)]))
     assert Level.objects.count() == 3
-    assert sweeps.forget_levels() == 0
+    assert sweeps.delete_unused_levels() == 0
     execute("UPDATE pgbus_levels SET seen_at = statement_timestamp() - interval '2 days'")
-    assert sweeps.forget_levels() == 1
+    assert sweeps.delete_unused_levels() == 1
     assert set(Level.objects.values_list("queue", flat=True)) == {"used", "delayed"}
 
 

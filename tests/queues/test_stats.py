@@ -88,7 +88,7 @@ def test_the_next_due_is_told_in_seconds() -> None:
 
 
 def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "LIMIT", 3)
+    monkeypatch.setattr(stats, "MAX_COUNT", 3)
     for _ in range(3):
         rows.a_dead_letter(queue="three")
         rows.a_message(queue="three")
@@ -102,7 +102,7 @@ def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_what_runs_is_not_counted_as_ready_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "LIMIT", 5)
+    monkeypatch.setattr(stats, "MAX_COUNT", 5)
     for _ in range(2):
         rows.a_running()
     for _ in range(9):
@@ -112,7 +112,7 @@ def test_what_runs_is_not_counted_as_ready_beyond_the_limit(monkeypatch: pytest.
 
 
 def test_many_levels_share_what_may_be_looked_at(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "BUDGET", 200)
+    monkeypatch.setattr(stats, "ROW_BUDGET", 200)
     for queue in ("a", "b"):
         for _ in range(101):
             rows.a_message(queue=queue)

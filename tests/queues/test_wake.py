@@ -15,8 +15,8 @@ from django_pgbus.postgres.listen import CHANNEL
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, claim_one, give_up, hand_back, lapse, put, release, work
-from tests.sessions import PATIENCE, sessions, until
+from tests.line import COMMITTED, claim_one, expire_leases, give_up, hand_back, put, release, work
+from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = COMMITTED
 
@@ -57,7 +57,7 @@ def test_a_payload_need_not_fit_into_a_notification():
     with sessions() as listener:
         listener.sql(f"LISTEN {CHANNEL}")
         lifecycle.enqueue_many(asked, [asked.payload])
-        (heard,) = listener.do(lambda: list(connection.connection.notifies(timeout=PATIENCE, stop_after=1)))
+        (heard,) = listener.do(lambda: list(connection.connection.notifies(timeout=TIMEOUT_SECONDS, stop_after=1)))
     assert len(heard.payload) < 200 < len(claim_one().payload)
 
 
@@ -181,7 +181,7 @@ def test_whatever_comes_back_into_the_line_is_told_of(way, notes):
     elif way == "hand back":
         hand_back(delivery)
     else:
-        lapse(id)
+        expire_leases(id)
         release(id)
     with sessions() as other:
         ((position,),) = other.sql("SELECT position FROM pgbus_messages")
@@ -209,7 +209,7 @@ def _listening():
 
 
 def test_the_memory_of_what_was_said_is_bounded(clock):
-    sent = wake._Sent()
+    sent = wake._RecentlySent()
     for number in range(10_500):
         sent.should_wake((f"q{number}", 0), clock.now)
         sent.record_registered([Level(f"q{number}", 0)], clock.now)

@@ -17,10 +17,10 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle
 from django_pgbus.tasks.lifecycle import acquiring, completing, enqueueing, operations, recovery, releasing
 from tests.constrained import claim_and_pick_up, enqueue
-from tests.line import changed, placed
-from tests.sessions import PATIENCE, Session
+from tests.line import mutated_statement, resolve_statement
+from tests.sessions import TIMEOUT_SECONDS, Session
 
-Break = Callable[[pytest.MonkeyPatch], Any]
+Mutation = Callable[[pytest.MonkeyPatch], Any]
 LIFECYCLE_MODULES = (lifecycle, acquiring, completing, enqueueing, operations, recovery, releasing)
 
 
@@ -33,12 +33,12 @@ def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any
 
 
 @pytest.fixture(autouse=True)
-def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Raise the lock timeout for acquiring slots and keys, so that a test can hold a lock for as long as it needs."""
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "5s")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "5s")
 
 
-def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., None]]:
+def fails_if(*broken: Mutation) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Run a test normally, and then once with each mutation applied, when it must fail."""
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
@@ -46,7 +46,7 @@ def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., No
         cases = [None, *(pytest.param(break_it, marks=pytest.mark.mutation) for break_it in broken)]
 
         @pytest.mark.parametrize("break_it", cases, ids=names)
-        def run(break_it: Break | None, monkeypatch: pytest.MonkeyPatch, **given: Any) -> None:
+        def run(break_it: Mutation | None, monkeypatch: pytest.MonkeyPatch, **given: Any) -> None:
             if break_it is None:
                 test(**given)
                 return
@@ -63,14 +63,14 @@ def fails_if(*broken: Break) -> Callable[[Callable[..., None]], Callable[..., No
     return decorate
 
 
-def without(name: str, *guards: str | tuple[str, str]) -> Break:
+def without(name: str, *guards: str | tuple[str, str]) -> Mutation:
     """Return a mutation that removes clauses from a SQL statement. An (old, new) pair replaces a clause."""
 
     def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
         for guard in guards:
             old, new = guard if isinstance(guard, tuple) else (guard, "")
-            module, statement = placed(name)
-            before, after = getattr(module, statement), changed(name, old, new)
+            module, statement = resolve_statement(name)
+            before, after = getattr(module, statement), mutated_statement(name, old, new)
             monkeypatch.setattr(module, statement, after)
             for importer in LIFECYCLE_MODULES:
                 if getattr(importer, statement, None) is before:
@@ -81,7 +81,7 @@ def without(name: str, *guards: str | tuple[str, str]) -> Break:
     return break_it
 
 
-def at_the_same_time(*broken: Break) -> Break:
+def combined_mutations(*broken: Mutation) -> Mutation:
     """Combine mutations, for safeguards that are redundant and so must all be removed for a test to fail."""
 
     def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -92,21 +92,21 @@ def at_the_same_time(*broken: Break) -> Break:
     return break_it
 
 
-def nobody_looks_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """without the promotion check after commit"""
-    monkeypatch.setattr(releasing._PromotionHook, "speak", lambda self: None)
+    monkeypatch.setattr(releasing._PromotionHook, "run_after_commit", lambda self: None)
 
 
 @contextmanager
-def as_if_it_died_before_it_looked() -> Iterator[None]:
+def skipping_promotion_check() -> Iterator[None]:
     """Skip the promotion check after commits in this block, as if the process had died right after committing."""
-    with mock.patch.object(releasing._PromotionHook, "speak"):
+    with mock.patch.object(releasing._PromotionHook, "run_after_commit"):
         yield
 
 
 def waits(session: Session, call: Future[Any]) -> bool:
     """Return True once the call is blocked by another session's lock, or False if it finishes first."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not call.done():
         if session.is_blocked():
             return True
@@ -114,23 +114,23 @@ def waits(session: Session, call: Future[Any]) -> bool:
     return False
 
 
-def came_to(call: Future[Any]) -> Any:
+def outcome_of(call: Future[Any]) -> Any:
     """Wait for a call and return its result, or the class of the exception that it raised."""
-    error = call.exception(PATIENCE)
+    error = call.exception(TIMEOUT_SECONDS)
     return call.result() if error is None else type(error)
 
 
-def at_once(session: Session, call: Callable[..., Any], *args: Any) -> Any:
+def run_without_blocking(session: Session, call: Callable[..., Any], *args: Any) -> Any:
     """Run a call in the session, assert that it does not block, and return its result or exception class."""
     begun = session.begin(call, *args)
     assert not waits(session, begun), "The call blocked on a lock."
-    return came_to(begun)
+    return outcome_of(begun)
 
 
 def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue, promote and claim a job, and acquire its constraints. This also works with a mutation applied."""
     id = enqueue(task, *args)
-    with mock.patch.object(releasing._PromotionHook, "speak"):
+    with mock.patch.object(releasing._PromotionHook, "run_after_commit"):
         found = constraints.of(lifecycle.find(id).constraints)
         if found.limit is not None:
             lifecycle.let_in([found.limit.key])

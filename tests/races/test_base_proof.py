@@ -15,15 +15,15 @@ import pytest
 from django.db import connection
 
 from django_pgbus.queues import sql
-from django_pgbus.queues.claimer import Line
-from tests.line import COMMITTED, DEFAULT, LEASE, changed, claim, claim_one, put, succeed
+from django_pgbus.queues.claimer import Claimer
+from tests.line import COMMITTED, DEFAULT, LEASE, claim, claim_one, mutated_statement, put, succeed
 from tests.sessions import execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def look(line):
-    line.look_soon()
+    line.rescan_soon()
     return line.poll([DEFAULT], ["default"], LEASE)
 
 
@@ -55,7 +55,7 @@ def work_off(line, number=1):
 
 @pytest.fixture
 def line():
-    line = Line()
+    line = Claimer()
     line.floors.clear()
     look(line)
     return line
@@ -180,7 +180,9 @@ def test_an_idle_worker_takes_no_transaction_ids(line):
 def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
     """What the transaction id is for: a producer that runs can sit at or above xmax, and would be passed over."""
     monkeypatch.setattr(
-        sql, "POLL", changed("POLL", "pg_current_xact_id()::text", "pg_snapshot_xmax(pg_current_snapshot())::text")
+        sql,
+        "POLL",
+        mutated_statement("POLL", "pg_current_xact_id()::text", "pg_snapshot_xmax(pg_current_snapshot())::text"),
     )
 
     def loses_it():

@@ -19,12 +19,19 @@ from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.batching import finish
-from django_pgbus.tasks.sweeps import BatchEnder
+from django_pgbus.tasks.sweeps import BatchFinisher
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
 from tests.line import COMMITTED, claim, give_up, succeed
-from tests.races.guards import as_if_it_died_before_it_looked, at_once, came_to, fails_if, nobody_looks_again, without
-from tests.sessions import execute, sessions, strict_session, until
+from tests.races.guards import (
+    fails_if,
+    outcome_of,
+    run_without_blocking,
+    skipping_promotion_check,
+    without,
+    without_promotion_check,
+)
+from tests.sessions import execute, repeatable_read_session, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -53,17 +60,17 @@ def nobody_looks_again_after_the_lock(monkeypatch):
 def test_of_two_who_finish_one_passes_over():
     """Without the lock both enqueue the callbacks; without SKIP LOCKED the second waits for the first's commit."""
     batch, deliveries = opened()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*deliveries)
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(finish._finish_one, batch.id)[0] is not None
-        assert at_once(bob, lifecycle.finish_batches, [batch.id]) == 0
+        assert run_without_blocking(bob, lifecycle.finish_batches, [batch.id]) == 0
         ann.commit()
     assert called() == ENDED
 
 
-@fails_if(nobody_looks_again_after_the_lock, nobody_looks_again)
+@fails_if(nobody_looks_again_after_the_lock, without_promotion_check)
 def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it():
     """Ann looks with one outstanding and holds the lock; Bob settles the last one, finds it locked and goes."""
     _batch, (first, second) = opened()
@@ -78,7 +85,7 @@ def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it(
     done: list = []
     with (
         sessions() as bob,
-        mock.patch.object(counts, "MANY_ROWS", 0),
+        mock.patch.object(counts, "FOLD_THRESHOLD_ROWS", 0),
         mock.patch.object(finish.counts, "fold", fold_then_let_bob_settle),
     ):
         succeed(first)
@@ -117,23 +124,23 @@ def test_twenty_members_that_end_at_the_same_instant_end_it_once():
 
 def test_who_settles_the_last_one_and_dies_leaves_it_to_the_sweep():
     _batch, deliveries = opened()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*deliveries)
     assert called() == {}
-    assert BatchEnder().sweep() == 1
-    assert (BatchEnder().sweep(), called()) == (0, ENDED)
+    assert BatchFinisher().sweep() == 1
+    assert (BatchFinisher().sweep(), called()) == (0, ENDED)
 
 
 def test_who_finishes_and_dies_before_the_commit_has_finished_nothing():
     batch, deliveries = opened()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*deliveries)
     with sessions() as ann:
         ann.open()
         assert ann.do(finish._finish_one, batch.id)[0] is not None
         ann.roll_back()
     assert (called(), batch.progress().finished_at) == ({}, None)
-    assert BatchEnder().sweep() == 1
+    assert BatchFinisher().sweep() == 1
     assert called() == ENDED
 
 
@@ -145,14 +152,14 @@ def test_settling_and_enqueueing_wait_for_nobody_who_holds_the_batch():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(counts.lock_unfinished, [batch.id]) == [batch.id]
-        assert at_once(bob, succeed, first) == {first.id}
+        assert run_without_blocking(bob, succeed, first) == {first.id}
         ann.commit()
     assert at_once_here(succeed, second) == {second.id}
 
 
 def at_once_here(call, *args):
     with sessions() as one:
-        return at_once(one, call, *args)
+        return run_without_blocking(one, call, *args)
 
 
 def test_two_callers_that_add_to_one_batch_wait_for_nobody():
@@ -165,7 +172,7 @@ def test_two_callers_that_add_to_one_batch_wait_for_nobody():
     with sessions(2) as (ann, bob):
         ann.open()
         ann.do(add)
-        at_once(bob, add)
+        run_without_blocking(bob, add)
         ann.commit()
     assert batch.progress().total == 4
 
@@ -173,7 +180,7 @@ def test_two_callers_that_add_to_one_batch_wait_for_nobody():
 # --- open it again ------------------------------------------------------------------------------------
 
 
-@fails_if(without("batches.OPEN_AGAIN", "FOR SHARE"))
+@fails_if(without("batches.REOPEN", "FOR SHARE"))
 def test_a_batch_that_is_open_again_is_not_finished_meanwhile():
     """Without the lock it ends with the member settled, and the one being added comes too late."""
     batch, deliveries = opened(1)
@@ -201,7 +208,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_ends_with_the_block()
     batch, deliveries = opened(1)
     with sessions() as caller:
         caller.open()
-        assert caller.do(finish.open_again, batch.id)
+        assert caller.do(finish.reopen, batch.id)
         succeed(*deliveries)
         assert called() == {}
         caller.do(lifecycle.let_in_after_commit, (), (), [batch.id])
@@ -213,17 +220,17 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_in_a_block_that_raise
     batch, deliveries = opened(1)
     with sessions() as caller:
         caller.open()
-        assert caller.do(finish.open_again, batch.id)
+        assert caller.do(finish.reopen, batch.id)
         succeed(*deliveries)
         caller.roll_back()
     assert called() == {}
-    assert BatchEnder().sweep() == 1
+    assert BatchFinisher().sweep() == 1
     assert called() == ENDED
 
 
 def test_opening_one_again_that_is_being_finished_waits_and_is_told():
     batch, deliveries = opened()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*deliveries)
 
     def again() -> None:
@@ -236,7 +243,7 @@ def test_opening_one_again_that_is_being_finished_waits_and_is_told():
         call = caller.begin(again)
         caller.wait_until_blocked()
         finisher.commit()
-        assert came_to(call) is BatchFinished
+        assert outcome_of(call) is BatchFinished
     assert (called(), batch.progress().total) == (ENDED, 2)
 
 
@@ -244,7 +251,7 @@ def test_opening_one_again_that_is_being_finished_waits_and_is_told():
 def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
     """By the snapshot of the statement that asked for the lock, the batch would be finished without it."""
     batch, deliveries = opened(1)
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*deliveries)
     lock = counts.lock_unfinished
 
@@ -258,7 +265,7 @@ def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
             caller.do(add)
         return lock(ids)
 
-    with mock.patch.object(counts, "lock_unfinished", add_after_the_snapshot), strict_session() as finisher:
+    with mock.patch.object(counts, "lock_unfinished", add_after_the_snapshot), repeatable_read_session() as finisher:
         finished = finisher.do(lifecycle.finish_batches, [batch.id])
     assert (finished, called(), batch.progress().outstanding) == (0, {}, 1)
 
@@ -266,10 +273,10 @@ def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
 def test_a_batch_that_cannot_be_finished_keeps_no_other_from_its_end(caplog):
     broken, deliveries = opened(1)
     whole, more = opened(1)
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*deliveries, *more)
     execute("UPDATE pgbus_batches SET callbacks = '[]' WHERE id = %s", [broken.id])
-    assert BatchEnder().sweep() == 1
+    assert BatchFinisher().sweep() == 1
     assert f"Could not finish batch {broken.id};" in caplog.text
     assert (broken.progress().finished_at, whole.progress().finished_at is None) == (None, False)
 
@@ -296,7 +303,7 @@ def test_of_two_who_open_a_batch_of_one_key_the_second_waits_and_is_refused():
 # --- repairs ------------------------------------------------------------------------------------------
 
 
-@fails_if(without("batches.DESERTED", ("message.batch_id BETWEEN batch.id AND batch.id", "false")))
+@fails_if(without("batches.FIND_MISSING_MEMBERS", ("message.batch_id BETWEEN batch.id AND batch.id", "false")))
 def test_the_repair_counts_nobody_as_lost_who_is_there():
     batch, deliveries = opened()
     assert lifecycle.repair_batches([batch.id]) == 0
@@ -309,7 +316,7 @@ def test_the_repair_passes_over_a_batch_that_is_open():
     batch, _deliveries = opened(1)
     with sessions() as caller:
         caller.open()
-        assert caller.do(finish.open_again, batch.id)
+        assert caller.do(finish.reopen, batch.id)
         Message.objects.all().delete()
         assert at_once_here(lifecycle.repair_batches, [batch.id]) == 0
         caller.commit()
@@ -405,8 +412,8 @@ def test_killed_between_any_two_steps_of_the_end_it_ends_once():
         batch, deliveries = opened()
         died += dying_before_step(nth, settle_all, deliveries) is None  # a wake-up that was said lately is no step
         succeed(*deliveries)  # if it had not been committed, the next delivery of the same jobs
-        BatchEnder().sweep()
-        assert BatchEnder().sweep() == 0
+        BatchFinisher().sweep()
+        assert BatchFinisher().sweep() == 0
         after = called()
         assert {event: after[event] - before[event] for event in ENDED} == ENDED, f"killed before step {nth} of {steps}"
         assert (batch.progress().succeeded, batch.progress().outstanding) == (2, 0)

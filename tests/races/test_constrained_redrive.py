@@ -7,10 +7,10 @@ import pytest
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import HeldElsewhere, LimitReached
+from django_pgbus.tasks.outcomes import KeyConflict, LimitReached
 from tests.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
 from tests.line import COMMITTED, give_up, state, succeed
-from tests.races.guards import at_once, came_to, fails_if, started, waits, without
+from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
 from tests.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -42,14 +42,14 @@ def test_two_who_redrive_and_it_is_there_once():
         begun = bob.begin(redrive, id)
         bob.wait_until_blocked()
         ann.commit()
-        came = came_to(begun)
+        came = outcome_of(begun)
         assert not isinstance(came, type)
         assert came.ids == []
     assert slots("a") == {id: 1}
     assert not DeadLetter.objects.exists()
 
 
-LETS_ALL_IN = "tasks.ENTER", ("OR taken.message_id IS NOT NULL", "OR true")
+LETS_ALL_IN = "tasks.ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
 
 
 @pytest.mark.parametrize("end", ["commits", "rolls back"])
@@ -62,7 +62,7 @@ def test_an_enqueue_waits_for_a_redrive_that_takes_its_key(end):
         begun = web.begin(enqueue, unique, "a")
         assert waits(web, begun)
         person.commit() if end == "commits" else person.roll_back()
-        came = came_to(begun)
+        came = outcome_of(begun)
     assert (came is JobNotUnique) == (end == "commits")
     assert enqueue_came_to("a") is JobNotUnique
     assert keys() == {"a": id if end == "commits" else came}
@@ -81,7 +81,7 @@ def test_a_redrive_waits_for_an_enqueue_that_takes_its_key(end):
         web.commit() if end == "commits" else web.roll_back()
         redriven = begun.result(20)
     if end == "commits":
-        assert redriven.refused == {id: HeldElsewhere(key="a", holder=other)}
+        assert redriven.refused == {id: KeyConflict(key="a", holder=other)}
     else:
         assert redriven.ids == [id]
     assert state(id) == ("dead" if end == "commits" else "ready")
@@ -96,7 +96,7 @@ def test_a_redrive_and_an_enqueue_that_want_the_last_place():
         begun = web.begin(enqueue, one_or_error, "a")
         web.wait_until_blocked()
         person.commit()
-        assert came_to(begun) is ConcurrencyLimitExceeded
+        assert outcome_of(begun) is ConcurrencyLimitExceeded
     assert slots("a") == {id: 1}
 
 
@@ -106,7 +106,7 @@ def test_of_many_each_is_judged_for_itself():
     enqueue(one_or_error, "c")
     redriven = redrive(free, held, full, plain)
     assert redriven.ids == [free, plain]
-    assert redriven.refused == {held: HeldElsewhere(key="b", holder=holder), full: LimitReached(key="c", to=1)}
+    assert redriven.refused == {held: KeyConflict(key="b", holder=holder), full: LimitReached(key="c", to=1)}
     assert [state(id) for id in (free, held, full, plain)] == ["ready", "dead", "dead", "ready"]
 
 
@@ -114,7 +114,7 @@ def test_two_dead_letters_of_one_key_and_the_first_has_it():
     first, second = dead(unique, "a"), dead(unique, "a")
     redriven = redrive(second, first)
     assert redriven.ids == [first]
-    assert redriven.refused == {second: HeldElsewhere(key="a", holder=first)}
+    assert redriven.refused == {second: KeyConflict(key="a", holder=first)}
 
 
 def test_a_redrive_makes_no_completion_wait():
@@ -125,9 +125,9 @@ def test_a_redrive_makes_no_completion_wait():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(redrive, id).ids == []
-        assert at_once(worker, succeed, other) == {other.id}
+        assert run_without_blocking(worker, succeed, other) == {other.id}
         assert person.do(redrive, id).ids == [id]
-        waiting = at_once(worker, enqueue, one, "a")
+        waiting = run_without_blocking(worker, enqueue, one, "a")
         person.commit()
     assert (slots("a"), parked()) == ({id: 1}, [waiting])
 

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.constrained import alone, alone_or_none, enqueue, keys, one, parked, run, slots, unique
@@ -110,7 +110,7 @@ def test_a_beat_between_commit_and_look_supersedes_nobody(end, monkeypatch):
     if delivery is None:
         slots_gone()
         (delivery,) = claim()
-    held = Held()
+    held = HeldDeliveries()
     held.add([delivery])
     found = []
     patch_lifecycle(monkeypatch, "let_in", lambda *args: found.append(heartbeat.renew(held, LEASE)))

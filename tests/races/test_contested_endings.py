@@ -7,9 +7,9 @@ import pytest
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.constrained import enqueue, one
-from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
+from tests.line import COMMITTED, claim, expire_leases, put, release, state, succeed
 from tests.running import a_worker
-from tests.sessions import PATIENCE, sessions, until
+from tests.sessions import TIMEOUT_SECONDS, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -65,7 +65,7 @@ def test_a_locked_slot_keeps_no_other_from_going_back():
 def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_lapsed_lease():
     (id,) = put()
     (delivery,) = claim()
-    lapse(id)
+    expire_leases(id)
     with sessions(2) as (caller, completer):
         caller.open()
         caller.sql("SELECT FROM pgbus_messages WHERE id = %s FOR UPDATE", id)
@@ -73,7 +73,7 @@ def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_la
         completer.wait_until_blocked()
         assert release(id) == []
         caller.roll_back()
-        assert settling.result(PATIENCE) == {id}
+        assert settling.result(TIMEOUT_SECONDS) == {id}
     assert state(id) == "succeeded"
 
 

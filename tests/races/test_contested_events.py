@@ -10,13 +10,13 @@ import pytest
 from django_pgbus import publish, signals, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.idempotency.sweeps import purge_deserted
+from django_pgbus.idempotency.sweeps import purge_orphaned
 from django_pgbus.models import Message, ProcessedEvent
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests.eventful import ONCE, claim_events, pick_up, picked_up, publish_once
 from tests.jobs import noop
-from tests.line import COMMITTED, LEASE, holding, long_up, state, succeed  # noqa: F401
+from tests.line import COMMITTED, LEASE, holding, long_server_uptime, state, succeed  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 
@@ -203,4 +203,4 @@ def test_a_pending_claim_without_a_lease_is_silent():
     assert pick_up(delivery).taken == [delivery]
     execute("DELETE FROM pgbus_messages")
     execute("UPDATE pgbus_processed_events SET leased_until = NULL")
-    assert purge_deserted() == 1
+    assert purge_orphaned() == 1

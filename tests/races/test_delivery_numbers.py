@@ -11,11 +11,11 @@ from django_pgbus.tasks.lifecycle import HeldMessage
 from tests.line import (
     COMMITTED,
     claim_one,
+    expire_leases,
     fail,
     fails_without,
     give_up,
     hand_back,
-    lapse,
     make_due,
     put,
     release,
@@ -41,7 +41,7 @@ def reap(delivery):
 
 
 def let_lapse(delivery):
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     release(delivery.id)
 
 

@@ -7,24 +7,24 @@ from django.db import connection
 
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import heartbeat, sql
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor, HandBack
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
 from tests.line import (
     COMMITTED,
     DEFAULT,
     LEASE,
-    changed,
     claim,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
     make_due,
+    mutated_statement,
     put,
     release,
     snooze,
@@ -32,7 +32,7 @@ from tests.line import (
     succeed,
 )
 from tests.running import a_worker
-from tests.sessions import PATIENCE, sessions, until
+from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -42,7 +42,7 @@ def reap(delivery):
 
 
 def let_lapse(delivery):
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     release(delivery.id)
 
 
@@ -86,7 +86,7 @@ def test_an_ending_that_waited_for_the_mark_sees_it(ending, monkeypatch):
     (id,) = put()
     delivery = claim_one()
     if ending == "lapse":  # A look waits for nobody: it comes again, and then it sees the mark.
-        lapse(id)
+        expire_leases(id)
         with sessions() as person:
             person.open()
             assert person.do(lifecycle.discard, [id]).marked == {id}
@@ -100,7 +100,7 @@ def test_an_ending_that_waited_for_the_mark_sees_it(ending, monkeypatch):
             late = worker.begin(ENDINGS[ending], delivery)
             worker.wait_until_blocked()
             person.commit()
-            late.result(PATIENCE)
+            late.result(TIMEOUT_SECONDS)
     assert state(id) == "discarded"
 
 
@@ -112,7 +112,7 @@ def test_what_is_claimed_while_the_discard_waits_is_marked(monkeypatch):
         discard = person.begin(lifecycle.discard, [id])
         person.wait_until_blocked()
         worker.commit()
-        assert discard.result(PATIENCE).marked == {id}
+        assert discard.result(TIMEOUT_SECONDS).marked == {id}
     assert state(id) == "running"
 
 
@@ -126,7 +126,7 @@ def test_what_moves_while_the_discard_waits_is_found_where_it_went():
         discard = person.begin(lifecycle.discard, [id])
         person.wait_until_blocked()
         mover.commit()
-        assert discard.result(PATIENCE).settled == {id}
+        assert discard.result(TIMEOUT_SECONDS).settled == {id}
     assert state(id) == "discarded"
 
 
@@ -142,7 +142,7 @@ def test_a_claim_passes_over_what_is_being_discarded():
 
 def test_a_discard_that_rolls_back_leaves_everything_as_it_was():
     ready, later = put(2)
-    line = Line()
+    line = Claimer()
     snooze(claim_one(line=line, limit=1))
     with sessions() as person:
         person.open()
@@ -195,15 +195,15 @@ def test_a_look_never_shows_a_marked_one_as_free():
     (id,) = put()
     claim()
     lifecycle.discard([id])
-    lapse(id)
-    line = Line()
+    expire_leases(id)
+    line = Claimer()
     assert line.poll([DEFAULT], ["default"], LEASE).free == set()
 
 
 def test_an_async_run_that_is_discarded_is_cancelled_and_settled():
     result = jobs.awaits.enqueue(60)
     with a_worker(beat=0.1, lease=2.0):
-        assert jobs.reached["awaits"].wait(PATIENCE)
+        assert jobs.reached["awaits"].wait(TIMEOUT_SECONDS)
         lifecycle.discard([int(result.id)])
         until(lambda: state(int(result.id)) == "discarded")
 
@@ -215,7 +215,7 @@ def test_a_discarded_job_that_had_not_started_does_not_start():
     delivery = claim_one()
     lifecycle.discard([delivery.id])
     heartbeat.renew(holding(delivery), LEASE)
-    outcome = Executor(worker="w", watch=Watch()).prepare(delivery).sync()
+    outcome = Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
     assert type(outcome) is HandBack
     hand_back(outcome.delivery)
     assert state(int(result.id)) == "discarded"
@@ -227,7 +227,7 @@ def test_a_claim_that_ignored_leases_would_run_a_marked_one_again(monkeypatch):
     (id,) = put()
     claim()
     lifecycle.discard([id])
-    lapse(id)
+    expire_leases(id)
     assert claim() == []
-    monkeypatch.setattr(sql, "CLAIM", changed("CLAIM", "AND candidate.leased_until IS NULL"))
+    monkeypatch.setattr(sql, "CLAIM", mutated_statement("CLAIM", "AND candidate.leased_until IS NULL"))
     assert [d.id for d in claim()] == [id]

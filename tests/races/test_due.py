@@ -93,7 +93,7 @@ def test_movers_serve_their_own_queues_and_the_dispatcher_the_rest():
     mine, forgotten = later(queue="mine"), later(queue="forgotten")
     make_due(mine, forgotten)
     assert [row[0] for row in lifecycle.move_due(["mine"])] == ["mine"]
-    assert sweeps.move_forgotten() == 1
+    assert sweeps.move_overdue() == 1
     assert state(forgotten) == "ready"
 
 
@@ -125,9 +125,9 @@ def test_the_first_task_ever_may_be_a_delayed_one():
     id = later(3600)
     with a_worker(poll=0.05) as worker:
         line = worker.process._fetch_loop._claimer
-        until(lambda: len(line.floors) and not line.look_soon() and line._last_position >= 0)
+        until(lambda: len(line.floors) and not line.rescan_soon() and line._last_position >= 0)
         for _ in range(5):
-            line.look_soon()
+            line.rescan_soon()
             seen = worker.process._fetch_loop._next_poll
             until(lambda seen=seen: worker.process._fetch_loop._next_poll > seen)
         make_due(id)

@@ -30,19 +30,19 @@ from tests.eventful import (
     claim_events,
     claim_of,
     declare,
+    expire_event_claim,
     pick_up,
     picked_up,
     publish_once,
-    silence_claim,
 )
 from tests.line import (
     COMMITTED,
     LEASE,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
     make_due,
     release,
     server_started,
@@ -51,11 +51,11 @@ from tests.line import (
     succeed,
 )
 from tests.races.guards import (
-    at_once,
-    at_the_same_time,
+    combined_mutations,
     fails_if,
+    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
     patch_lifecycle,
-    patient,  # noqa: F401  (a fixture for all tests here)
+    run_without_blocking,
     waits,
     without,
 )
@@ -90,8 +90,8 @@ def holder_and_duplicate(number=1):
 
 def fall_silent(delivery):
     """Let its process have been silent for longer than a lease."""
-    lapse(delivery.id)
-    silence_claim(delivery.event)
+    expire_leases(delivery.id)
+    expire_event_claim(delivery.event)
 
 
 def silent_holder_and_duplicate(number=1):
@@ -183,14 +183,14 @@ def told(signal):
 ANYBODYS = without("idempotency.TAKE", ("coalesce(claim.leased_until, '-infinity') < statement_timestamp()", "true"))
 ITS_MESSAGE_MAY_BE_LEASED = without("idempotency.TAKE", ("AND message.leased_until IS NOT NULL", "AND false"))
 WITHOUT_ITS_MESSAGE = without(
-    "idempotency.LOOK",
+    "idempotency.FIND",
     (
         "EXISTS (\n               SELECT 1",
         "true OR EXISTS (\n               SELECT 1",
     ),
 )
-STAMPS_COMPLETED = without("idempotency.STAMP", "AND claim.completed_at IS NULL")
-STAMPS_OTHERS = without("idempotency.STAMP", "AND claim.delivery = held.delivery")
+STAMPS_COMPLETED = without("idempotency.RENEW_LEASES", "AND claim.completed_at IS NULL")
+STAMPS_OTHERS = without("idempotency.RENEW_LEASES", "AND claim.delivery = held.delivery")
 COMPLETES_OTHERS = without(
     "idempotency.COMPLETE",
     "WHERE claim.message_id = excluded.message_id\n      AND claim.delivery = excluded.delivery\n"
@@ -230,7 +230,7 @@ def what_has_ended_is_stamped(monkeypatch):
     """if what has ended is renewed"""
 
     def stamp(deliveries):
-        verbs.sql.STAMP.count(
+        verbs.sql.RENEW_LEASES.count(
             ids=[d.id for d in deliveries],
             deliveries=[d.delivery for d in deliveries],
             claimed_at=[d.claimed_at for d in deliveries],
@@ -313,7 +313,7 @@ def test_a_claim_that_is_purged_between_insert_and_read_is_claimed(when, monkeyp
             real = event_claims.decide
 
             def decide(*args):
-                monkeypatch.setattr(verbs, "look", purged(verbs.look))
+                monkeypatch.setattr(verbs, "find", purged(verbs.find))
                 return real(*args)
 
             monkeypatch.setattr(event_claims, "decide", decide)
@@ -327,7 +327,7 @@ def test_what_vanishes_each_time_it_is_looked_at_is_asked_for_again(monkeypatch)
     """Not skipped, not lost, not run without a claim."""
     _, _, duplicate = holder_and_duplicate()
     monkeypatch.setattr(verbs, "take", lambda deliveries: set())
-    monkeypatch.setattr(verbs, "look", lambda keys: {})
+    monkeypatch.setattr(verbs, "find", lambda keys: {})
     assert pick_up(duplicate).contested == [duplicate]
     monkeypatch.undo()
     assert state(duplicate.id) == "running"
@@ -406,7 +406,7 @@ def test_what_is_completed_is_skipped(known):
 # --- two takers ---------------------------------------------------------------------------------------
 
 
-@fails_if(at_the_same_time(ANYBODYS, ITS_MESSAGE_MAY_BE_LEASED))
+@fails_if(combined_mutations(ANYBODYS, ITS_MESSAGE_MAY_BE_LEASED))
 def test_of_two_who_take_over_an_abandoned_claim_one_wins():
     event, _, first, second = silent_holder_and_duplicate(2)
     with sessions(2) as (ann, bob):
@@ -471,14 +471,14 @@ def test_the_redelivered_message_and_a_duplicate_want_the_silent_claim_and_one_h
     comes_to_one_run(event, [one])
 
 
-@fails_if(at_the_same_time(nobody_is_fenced_out, ITS_MESSAGE_MAY_BE_LEASED))
+@fails_if(combined_mutations(nobody_is_fenced_out, ITS_MESSAGE_MAY_BE_LEASED))
 def test_a_claim_is_not_taken_over_from_a_holder_that_was_not_fenced_out():
     """Its message is locked: it is about to be settled, and what can be seen of its lease is old."""
     event, holder, duplicate = silent_holder_and_duplicate()
     with sessions(2) as (worker, taker):
         worker.open()
         worker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", holder.id)
-        assert at_once(taker, pick_up, duplicate).contested == [duplicate]
+        assert run_without_blocking(taker, pick_up, duplicate).contested == [duplicate]
         assert is_held(event, holder)
         assert worker.do(succeed, holder) == {holder.id}
         worker.commit()
@@ -550,7 +550,7 @@ def test_a_claim_made_by_a_host_with_a_wrong_clock_lapses_when_it_should(minutes
     execute(
         "UPDATE pgbus_messages SET leased_until = clock_timestamp() + interval '1 hour' WHERE id = %s", [duplicate.id]
     )
-    assert verbs.look([event_claims.key_of(duplicate)])[event, ONCE].silent is False
+    assert verbs.find([event_claims.key_of(duplicate)])[event, ONCE].silent is False
     pass_by(2)
     assert pick_up(duplicate).taken == [duplicate]
     comes_to_one_run(event, [duplicate])
@@ -568,7 +568,7 @@ def test_with_the_slowest_legal_beat_a_crash_loses_nothing_and_nobody_is_doubled
     pass_by(since)
     beat(duplicate)
     pass_by(LEASE - since - 1)
-    assert verbs.look([(event, ONCE)])[event, ONCE].silent is False
+    assert verbs.find([(event, ONCE)])[event, ONCE].silent is False
     publish_once(event)
     (third,) = [one for one in claim_events() if one.id not in {holder.id, duplicate.id}]
     assert pick_up(third).skipped == [third]
@@ -623,7 +623,7 @@ def test_a_beat_never_arms_a_completed_claim_again():
     event = uuid.uuid4()
     holder = picked_up(event)
     assert succeed(holder) == {holder.id}
-    verbs.stamp([holder])  # a beat that renewed the message just before it was settled
+    verbs.renew_leases([holder])  # a beat that renewed the message just before it was settled
     assert claim_of(event).leased_until is None
 
 
@@ -636,19 +636,19 @@ def test_a_beat_never_stamps_the_claim_of_another_delivery():
     new = redelivered(old)
     assert pick_up(new).taken == [new]
     before = claim_of(event)
-    verbs.stamp([old])
+    verbs.renew_leases([old])
     assert claim_of(event).leased_until == before.leased_until
     assert is_held(event, new)
 
 
-@fails_if(without("idempotency.STAMP", "SKIP LOCKED"))
+@fails_if(without("idempotency.RENEW_LEASES", "SKIP LOCKED"))
 def test_a_beat_waits_for_no_settlement():
     event = uuid.uuid4()
     holder = picked_up(event)
     with sessions(2) as (worker, heart):
         worker.open()
         worker.sql("SELECT 1 FROM pgbus_processed_events FOR UPDATE")
-        assert at_once(heart, beat, holder).superseded == []
+        assert run_without_blocking(heart, beat, holder).superseded == []
         worker.roll_back()
     assert is_held(event, holder)
 
@@ -763,7 +763,7 @@ def test_a_duplicate_is_not_skipped_for_a_holder_whose_message_is_gone():
     comes_to_one_run(event)
 
 
-@fails_if(without("idempotency.LOOK", "AND NOT message.discard_requested"))
+@fails_if(without("idempotency.FIND", "AND NOT message.discard_requested"))
 def test_a_duplicate_is_not_skipped_for_a_holder_that_is_to_be_discarded():
     """If its run fails, it is settled as discarded: somebody discarded that copy, not the duplicate."""
     event, holder, duplicate = holder_and_duplicate()
@@ -824,7 +824,7 @@ def test_a_crash_that_nobody_sees_leaves_a_claim_that_can_be_taken_over():
 def test_a_crash_between_claim_and_pick_up_leaves_no_claim():
     event = publish_once()
     delivery = claim_event()
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     release(delivery.id)
     again = redelivered(delivery)
     assert pick_up(delivery).lost == [delivery]
@@ -870,12 +870,12 @@ def test_a_suspect_that_has_to_wait_for_its_own_claim_stays_a_suspect():
     """It may be what ended its worker: nobody may start beside it unseen."""
     event = uuid.uuid4()
     holder = picked_up(event)
-    lapse(holder.id)  # the lease of the claim, written a little later, is not quite over
+    expire_leases(holder.id)  # the lease of the claim, written a little later, is not quite over
     release(holder.id)
     again = redelivered(holder)
     assert again.level.suspect
     assert pick_up(again).taken == []
-    silence_claim(event)
+    expire_event_claim(event)
     if state(holder.id) == "running":  # asked for again by the one that has it
         assert pick_up(again).taken == [again]
     else:
@@ -891,14 +891,14 @@ def test_a_worker_works_on_while_a_suspect_waits_for_its_own_claim():
     """It asks again now and then, and runs it once it may."""
     event = uuid.uuid4()
     holder = picked_up(event)
-    lapse(holder.id)
+    expire_leases(holder.id)
     release(holder.id)
     with a_worker("@*"):
         others = [publish_once() for _ in range(5)]
         until(lambda: all(held_by(other) and held_by(other)[2] for other in others))
         assert (state(holder.id), is_held(event, holder)) == ("running", True)
         assert ("once", event) not in eventful.ran
-        silence_claim(event)
+        expire_event_claim(event)
         until(lambda: state(holder.id) == "succeeded")
     assert eventful.ran.count(("once", event)) == 1
     assert held_by(event)[2]
@@ -1020,14 +1020,14 @@ def discards_it(delivery):
 
 
 def discards_what_waits(delivery):
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     release(delivery.id)
     return lifecycle.discard([delivery.id]).settled
 
 
 def discards_what_lapses(delivery):
     lifecycle.discard([delivery.id])
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     assert release(delivery.id) == []
     return state(delivery.id) == "discarded"
 
@@ -1109,8 +1109,8 @@ def test_a_copy_that_is_skipped_or_waits_releases_nothing():
 
 
 @pytest.fixture
-def impatient(patient, monkeypatch):  # noqa: F811
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "50ms")
+def impatient(long_lock_timeout, monkeypatch):  # noqa: F811
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "50ms")
 
 
 @pytest.mark.parametrize("end", ["commit", "roll back"])
@@ -1140,7 +1140,7 @@ def test_a_duplicate_of_a_live_holder_is_skipped_though_somebody_has_locked_the_
     with sessions(2) as (person, worker):
         person.open()
         person.sql("SELECT 1 FROM pgbus_processed_events FOR UPDATE")
-        assert at_once(worker, pick_up, duplicate).skipped == [duplicate]
+        assert run_without_blocking(worker, pick_up, duplicate).skipped == [duplicate]
         person.roll_back()
     comes_to_one_run(event, [holder])
 
@@ -1217,12 +1217,12 @@ def test_a_completion_that_lost_its_claim_is_not_remembered():
 
 
 def test_what_is_remembered_is_bounded_and_ends(monkeypatch):
-    monkeypatch.setattr(verbs, "REMEMBERED", 3)
+    monkeypatch.setattr(verbs, "MAX_CACHED_CLAIMS", 3)
     deliveries = [picked_up() for _ in range(5)]
     for delivery in deliveries:
         completed.add([delivery])
     assert [delivery in completed for delivery in deliveries] == [False, False, True, True, True]
-    monkeypatch.setattr(verbs, "REMEMBERED_FOR", -1.0)
+    monkeypatch.setattr(verbs, "CACHE_TTL_SECONDS", -1.0)
     completed.add(deliveries[4:])
     assert deliveries[4] not in completed
 
@@ -1262,12 +1262,12 @@ def a_month_ago():
         execute(f"UPDATE pgbus_processed_events SET {column} = {column} - interval '30 days'")
 
 
-@fails_if(without("idempotency.PURGE_DESERTED", ("message.id = claim.message_id", "false")))
+@fails_if(without("idempotency.PURGE_ORPHANED", ("message.id = claim.message_id", "false")))
 def test_a_pending_claim_is_kept_while_its_message_is_anywhere():
     event = uuid.uuid4()
     holder = picked_up(event)
     a_month_ago()
-    assert claim_sweeps.purge_deserted() == 0
+    assert claim_sweeps.purge_orphaned() == 0
     fail(holder, delay=3600)
     execute("UPDATE pgbus_delayed SET delivery = %s", [holder.delivery])
     execute(
@@ -1275,16 +1275,16 @@ def test_a_pending_claim_is_kept_while_its_message_is_anywhere():
         "VALUES (%s, %s, %s, %s, statement_timestamp() - interval '30 days')",
         [event, ONCE, holder.id, holder.delivery],
     )
-    assert claim_sweeps.purge_deserted() == 0
+    assert claim_sweeps.purge_orphaned() == 0
 
 
-@fails_if(without("idempotency.PURGE_DESERTED", ("- %(age)s::interval", "+ interval '1 hour'")))
+@fails_if(without("idempotency.PURGE_ORPHANED", ("- %(age)s::interval", "+ interval '1 hour'")))
 def test_a_claim_whose_message_is_nowhere_is_forgotten_after_a_long_silence():
     picked_up(uuid.uuid4())
     execute("DELETE FROM pgbus_messages")
-    assert claim_sweeps.purge_deserted() == 0
+    assert claim_sweeps.purge_orphaned() == 0
     a_month_ago()
-    assert claim_sweeps.purge_deserted() == 1
+    assert claim_sweeps.purge_orphaned() == 1
     assert not ProcessedEvent.objects.exists()
 
 
@@ -1326,7 +1326,7 @@ def test_a_purge_waits_for_nobody():
     with sessions(2) as (person, sweeper):
         person.open()
         person.sql("SELECT 1 FROM pgbus_processed_events FOR UPDATE")
-        assert at_once(sweeper, claim_sweeps.purge_claims) == 0
+        assert run_without_blocking(sweeper, claim_sweeps.purge_claims) == 0
         person.roll_back()
     assert claim_sweeps.purge_claims() == 1
 
@@ -1379,6 +1379,6 @@ def test_two_who_sum_at_the_same_time_lose_nothing():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(claim_sweeps.sum_counts) > 0
-        assert at_once(bob, claim_sweeps.sum_counts) == 0
+        assert run_without_blocking(bob, claim_sweeps.sum_counts) == 0
         ann.commit()
     assert skips() == {"owned": 4}

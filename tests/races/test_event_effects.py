@@ -11,10 +11,10 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.idempotency.claims import completed
 from django_pgbus.models import Archived, ProcessedEvent
-from django_pgbus.tasks.execution.executor import Done, Executor, Superseded
-from django_pgbus.tasks.execution.timeouts import Watch
-from tests.eventful import claim_event, pick_up, silence_claim
-from tests.line import COMMITTED, fail, lapse, release, state
+from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from tests.eventful import claim_event, expire_event_claim, pick_up
+from tests.line import COMMITTED, expire_leases, fail, release, state
 from tests.races.guards import fails_if
 from tests.races.test_event_claims import COMPLETES_OTHERS
 from tests.sessions import execute, sessions
@@ -57,7 +57,7 @@ def started(event):
 
 
 def run(delivery):
-    return Executor(worker="w", watch=Watch()).prepare(delivery).sync()
+    return Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
 
 
 def effects():
@@ -80,7 +80,7 @@ def test_effect_archive_and_completion_are_one_transaction(event):
             assert outside.do(state, delivery.id) == "running"
 
         on_call.append(look)
-        assert type(run(delivery)) is Done
+        assert type(run(delivery)) is Committed
     assert effects() == [str(event)]
     assert (state(delivery.id), completed_by(event)) == ("succeeded", [delivery.id])
 
@@ -106,8 +106,8 @@ def test_a_run_that_was_taken_over_takes_its_effect_back(by, successor, event):
 
         def take_over():
             on_call.clear()
-            others.do(lapse, delivery.id)
-            others.do(silence_claim, event)
+            others.do(expire_leases, delivery.id)
+            others.do(expire_event_claim, event)
             if by == "its own message":
                 assert others.do(release, delivery.id) == [delivery.id]
             else:
@@ -115,7 +115,7 @@ def test_a_run_that_was_taken_over_takes_its_effect_back(by, successor, event):
             new = others.do(claim_event)
             assert others.do(pick_up, new).taken == [new]
             if successor == "is done":
-                assert type(others.do(run, new)) is Done
+                assert type(others.do(run, new)) is Committed
 
         on_call.append(take_over)
         assert type(run(delivery)) is Superseded
@@ -137,7 +137,7 @@ def test_a_run_whose_claim_is_anothers_takes_its_effect_back():
             others.do(publish, "effects.event", event_id=event)
             new = others.do(claim_event)
             assert others.do(pick_up, new).taken == [new]
-            assert type(others.do(run, new)) is Done
+            assert type(others.do(run, new)) is Committed
 
         on_call.append(steal)
         run(delivery)
@@ -157,6 +157,6 @@ def test_a_duplicate_waits_for_no_transaction_of_the_handler(event):
             skipped.extend(others.do(pick_up, duplicate).skipped)
 
         on_call.append(comes)
-        assert type(run(delivery)) is Done
+        assert type(run(delivery)) is Committed
     assert [state(duplicate.id) for duplicate in skipped] == ["skipped"]
     assert effects() == [str(event)]

@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from tests.line import (
     COMMITTED,
     DEFAULT,
@@ -14,9 +14,9 @@ from tests.line import (
     SUSPECTS,
     claim,
     claim_one,
+    expire_leases,
     fails_without,
     holding,
-    lapse,
     leased_for,
     make_due,
     put,
@@ -32,7 +32,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def look(line, levels=(DEFAULT, SUSPECTS)):
-    line.look_soon()
+    line.rescan_soon()
     return line.poll(list(levels), ["default"], LEASE)
 
 
@@ -52,15 +52,15 @@ def held_below_the_base(line):
 
 
 def test_a_lease_that_lapses_below_the_base_is_found():
-    line = Line()
+    line = Claimer()
     held = held_below_the_base(line)
     assert looks(line).lapsed == []
-    lapse(held.id)
+    expire_leases(held.id)
     assert look(line).lapsed == [held.id]
 
 
 def test_a_lease_that_lapses_between_base_and_floor_is_found():
-    line = Line()
+    line = Claimer()
     with sessions() as older:
         older.open()
         older.sql("SELECT pg_current_xact_id()")  # keeps the base where it is
@@ -68,17 +68,17 @@ def test_a_lease_that_lapses_between_base_and_floor_is_found():
         held = claim_one(line=line)
         looks(line)
         assert line.floors[DEFAULT].base < held.position <= line.floors[DEFAULT].reach()
-        lapse(held.id)
+        expire_leases(held.id)
         assert look(line).lapsed == [held.id]
 
 
 def test_an_idle_worker_finds_the_lapsed_lease_of_another():
     """It never claimed anything: the lease stands above its floor, and later, when it is idle for long, below."""
-    idle = Line()
+    idle = Claimer()
     put()
     held = claim_one()
     assert looks(idle, 1).lapsed == []
-    lapse(held.id)
+    expire_leases(held.id)
     assert look(idle).lapsed == [held.id]
     looks(idle)
     assert look(idle).lapsed == [held.id]
@@ -86,9 +86,9 @@ def test_an_idle_worker_finds_the_lapsed_lease_of_another():
 
 def test_a_lapsed_lease_that_is_locked_just_now_is_released_later():
     """The release waits for nobody. What it passed over below the base must not be forgotten."""
-    line = Line()
+    line = Claimer()
     held = held_below_the_base(line)
-    lapse(held.id)
+    expire_leases(held.id)
     with sessions() as person:
         person.open()
         person.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", held.id)
@@ -103,7 +103,7 @@ def test_a_lapsed_lease_that_is_locked_just_now_is_released_later():
 def test_two_looks_release_it_once():
     put()
     held = claim_one()
-    lapse(held.id)
+    expire_leases(held.id)
     with sessions(2) as (one, two):
         one.open()
         assert one.do(release, held.id) == [held.id]
@@ -114,10 +114,10 @@ def test_two_looks_release_it_once():
 
 
 def test_a_lease_renewed_between_look_and_release_stays():
-    line = Line()
+    line = Claimer()
     put()
     held = claim_one(line=line)
-    lapse(held.id)
+    expire_leases(held.id)
     assert look(line).lapsed == [held.id]
     execute("UPDATE pgbus_messages SET leased_until = statement_timestamp() + interval '30 s'")
     assert release(held.id) == []
@@ -125,10 +125,10 @@ def test_a_lease_renewed_between_look_and_release_stays():
 
 
 def test_a_released_message_is_claimed_again_from_the_end_of_the_line():
-    line = Line()
+    line = Claimer()
     held = held_below_the_base(line)
     put()
-    lapse(held.id)
+    expire_leases(held.id)
     release(held.id)
     again = claim_one(line=line, levels=[SUSPECTS])
     assert (again.id, again.delivery, again.level) == (held.id, held.delivery + 1, SUSPECTS)
@@ -140,7 +140,7 @@ def test_a_lapsed_lease_is_never_renewed():
     """Not by its own holder either: somebody may have seen it lapsed, and be about to release it."""
     put()
     delivery = claim_one()
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     beat = heartbeat.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) < 0
     assert not beat.superseded, "nobody has taken over yet: its process gives up when its own clock says so"
@@ -153,12 +153,12 @@ def just_started(monkeypatch):
 
 
 def test_after_a_restart_no_lease_lapses_for_the_length_of_a_lease(just_started):
-    line = Line()
+    line = Claimer()
     put()
     delivery = claim_one(line=line)
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     assert look(line).lapsed == []
-    assert look(Line()).lapsed == []
+    assert look(Claimer()).lapsed == []
     assert release(delivery.id) == []
     assert state(delivery.id) == "running"
 
@@ -166,7 +166,7 @@ def test_after_a_restart_no_lease_lapses_for_the_length_of_a_lease(just_started)
 def test_after_a_restart_the_living_renew_what_has_lapsed_meanwhile(just_started):
     put()
     delivery = claim_one()
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     heartbeat.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) > LEASE - 5
 
@@ -184,7 +184,7 @@ def test_the_grace_after_a_restart_ends_with_one_lease(monkeypatch):
     server_started(monkeypatch, "31 s")
     put()
     delivery = claim_one()
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     heartbeat.renew(holding(delivery), LEASE)
     assert leased_for(delivery.id) < 0
     assert release(delivery.id) == [delivery.id]
@@ -194,7 +194,7 @@ def test_a_delayed_message_has_no_lease_to_lapse():
     put()
     delivery = claim_one()
     snooze(delivery, delay=3600)
-    line = Line()
+    line = Claimer()
     assert looks(line).lapsed == []
     assert release(delivery.id) == []
     make_due(delivery.id)

@@ -17,7 +17,7 @@ from django_pgbus.concurrency import slots as slot_verbs
 from django_pgbus.idempotency import claims
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
 from django_pgbus.queues import heartbeat, queue, sql, wake
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import HeldMessage
 from tests import eventful
@@ -134,7 +134,7 @@ def test_a_lost_delivery_renews_nothing_and_is_superseded(start):
     old, new = reissued(start)
     before = everything()
     slot_verbs.renew_leases([old])
-    claims.stamp([old])
+    claims.renew_leases([old])
     assert heartbeat.renew(holding(old), LEASE).superseded == [old]
     assert everything() == before
     assert heartbeat.renew(holding(new), LEASE).superseded == []
@@ -202,7 +202,7 @@ def claimed_and_passed(line):
 
 
 def test_floors_are_reset_for_a_new_server_whose_sequence_has_caught_up():
-    line = Line()
+    line = Claimer()
     lose_everything_from(claimed_and_passed(line))
     change_server()
     ids = put(10)
@@ -212,7 +212,7 @@ def test_floors_are_reset_for_a_new_server_whose_sequence_has_caught_up():
 
 
 def test_floors_are_reset_when_the_same_server_goes_back():
-    line = Line()
+    line = Claimer()
     lose_everything_from(claimed_and_passed(line))
     ids = put(2)
     assert line.poll([DEFAULT], [], LEASE).new_server
@@ -227,7 +227,7 @@ def test_a_role_without_privileges_can_identify_the_server():
 
 
 def test_a_producer_announces_its_levels_to_a_new_server(monkeypatch):
-    monkeypatch.setattr(wake, "COALESCE", 0.0)
+    monkeypatch.setattr(wake, "COALESCE_SECONDS", 0.0)
     put(queue="mail")
     execute("DELETE FROM pgbus_levels")
     put(queue="mail")

@@ -23,7 +23,7 @@ from django_pgbus.streams.log_statement import log_table
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, without
 from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import (
     TRIES,
     append,
@@ -43,7 +43,7 @@ XMAX = "pg_current_xact_id()", "pg_snapshot_xmax(pg_current_snapshot())"
 
 @pytest.fixture(autouse=True)
 def _only_these() -> Iterator[None]:
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
@@ -200,12 +200,12 @@ def test_a_claim_believes_no_peer_that_it_has_waited_for():
 
 
 def unwatched(monkeypatch, *, parents, children):
-    watched = partitions.watched
+    watched = partitions.trigger_statements
 
     def some(table):
         return () if (children if "_p" in table else parents) else watched(table)
 
-    monkeypatch.setattr(partitions, "watched", some)
+    monkeypatch.setattr(partitions, "trigger_statements", some)
 
 
 def no_trigger_on_the_log(monkeypatch):

@@ -9,20 +9,20 @@ import pytest
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat, sql
 from django_pgbus.tasks.execution.executor import Executor, Superseded
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
 from tests.line import (
     COMMITTED,
     LEASE,
     SAME_HELD,
     SAME_OUTCOME,
-    changed,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
+    mutated_statement,
     put,
     release,
     snooze,
@@ -52,7 +52,7 @@ ENDINGS = {
 
 
 def released(delivery):
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     assert release(delivery.id) == [delivery.id]
 
 
@@ -78,7 +78,9 @@ def test_a_superseded_delivery_changes_nothing(ending, supersede, guarded, monke
     supersede(delivery)
     row = Message.objects.values().get(id=id)
     if not guarded:
-        monkeypatch.setattr(sql, statement, changed(statement, *(not_leased if supersede is released else older)))
+        monkeypatch.setattr(
+            sql, statement, mutated_statement(statement, *(not_leased if supersede is released else older))
+        )
     untouched = not end(delivery) and Message.objects.filter(id=id).values().first() == row
     # A renewal whose guard against older deliveries is missing would lengthen its successor's lease.
     assert untouched is guarded
@@ -90,7 +92,7 @@ def test_an_ending_that_waited_for_the_release_changes_nothing(ending):
     end = ENDINGS[ending][0]
     (id,) = put()
     delivery = claim_one()
-    lapse(id)
+    expire_leases(id)
     with sessions(2) as (look, run):
         look.open()
         assert look.do(release, id) == [id]
@@ -105,7 +107,7 @@ def test_a_run_that_comes_back_before_anybody_looked_is_settled():
     """The lease lapsed, but nobody released it or took over: it may still complete."""
     (id,) = put()
     delivery = claim_one()
-    lapse(id)
+    expire_leases(id)
     assert succeed(delivery) == {id}
 
 
@@ -131,7 +133,7 @@ def test_what_may_have_been_taken_over_does_not_start(why, job):
         delivery.superseded = True
     else:
         delivery.confirmed_at -= LEASE + 0.1
-    executor = Executor(worker="w", watch=Watch())
+    executor = Executor(worker="w", watch=TimeoutWatch())
     run = executor.prepare(delivery)
     outcome = asyncio.run(executor.arun(run)) if job is jobs.anote else run.sync()
     assert type(outcome) is Superseded

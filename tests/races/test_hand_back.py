@@ -15,10 +15,10 @@ from tests.line import (
     LEASE,
     claim,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     holding,
-    lapse,
     put,
     release,
     snooze,
@@ -27,7 +27,7 @@ from tests.line import (
 )
 from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
-from tests.sessions import PATIENCE, execute, sessions, until
+from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -83,7 +83,7 @@ def test_a_run_that_ends_first_has_ended(ending):
         taken = person.begin(lifecycle.hand_back_running, [id])
         person.wait_until_blocked()
         worker.commit()
-        assert taken.result(PATIENCE) == []
+        assert taken.result(TIMEOUT_SECONDS) == []
     assert state(id) == ENDED[ending]
 
 
@@ -97,7 +97,7 @@ def test_a_run_that_ends_later_changes_nothing(ending):
         late = worker.begin(ENDINGS[ending], delivery)
         worker.wait_until_blocked()
         person.commit()
-        assert not late.result(PATIENCE)
+        assert not late.result(TIMEOUT_SECONDS)
     assert state(id) == "ready"
 
 
@@ -110,7 +110,7 @@ def test_of_two_people_one_takes_it():
         taken = other.begin(lifecycle.hand_back_running, [id])
         other.wait_until_blocked()
         one_person.commit()
-        assert taken.result(PATIENCE) == []
+        assert taken.result(TIMEOUT_SECONDS) == []
     assert Message.objects.get(id=id).delivery == 2
 
 
@@ -149,7 +149,7 @@ def test_one_that_rolls_back_leaves_the_run_alone():
 
 def lose_the_lease(ids):
     with transaction.atomic():  # No beat comes in between.
-        lapse(*ids)
+        expire_leases(*ids)
         return release(*ids)
 
 
@@ -159,11 +159,11 @@ def test_an_async_run_that_is_fenced_out_is_cancelled_and_runs_again(take_away, 
     jobs.reached["cancelled"].clear()
     id = int(jobs.awaits.enqueue(60).id)
     with a_worker(beat=0.1, lease=2.0):
-        assert jobs.reached["awaits"].wait(PATIENCE)
+        assert jobs.reached["awaits"].wait(TIMEOUT_SECONDS)
         jobs.reached["awaits"].clear()
         assert take_away([id]) == [id]
-        assert jobs.reached["cancelled"].wait(PATIENCE), "the first run is cancelled"
-        assert jobs.reached["awaits"].wait(PATIENCE), "it begins once more"
+        assert jobs.reached["cancelled"].wait(TIMEOUT_SECONDS), "the first run is cancelled"
+        assert jobs.reached["awaits"].wait(TIMEOUT_SECONDS), "it begins once more"
         assert Message.objects.get(id=id).delivery == next_delivery
         lifecycle.discard([id])
         until(lambda: state(id) == "discarded")

@@ -15,9 +15,9 @@ from django_pgbus.postgres.own_connection import PIN_PLANS, own_connection
 from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming.fence import Fence
 from tests.line import COMMITTED
-from tests.races.guards import at_the_same_time, fails_if, without
-from tests.sessions import PATIENCE, execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared, positions
+from tests.races.guards import combined_mutations, fails_if, without
+from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append, append_in_vain, cursor, log_of, polls, polls_by_new_workers, take_id
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -28,7 +28,7 @@ WAITING_FOR = "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE %s = ANY (pg_bl
 
 @pytest.fixture(autouse=True)
 def _only_these() -> Iterator[None]:
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
@@ -48,7 +48,7 @@ newest_is_stored = without("streams.CLAIM", "leap.is_free AND ")
 
 
 @pytest.mark.parametrize("fresh", [False, True], ids=["one worker", "new workers"])
-@fails_if(at_the_same_time(newest_replaces, newest_is_stored))
+@fails_if(combined_mutations(newest_replaces, newest_is_stored))
 def test_transactions_that_overlap(fresh):
     """One of them runs at any moment; none of them has anything to do with the log."""
     stream = a_stream()
@@ -202,7 +202,7 @@ def test_a_claim_that_has_waited_reads_all_partitions(is_broken, monkeypatch):
         waiting = worker.begin(claimer.claim)
         until(lambda: execute(WAITING_FOR, [other.pid])[0][0])
         other.commit()
-        found = positions(waiting.result(PATIENCE).range)
+        found = positions(waiting.result(TIMEOUT_SECONDS).range)
         worker.do(lambda: connections["default"].close())
     assert (found == [24, 25]) is not is_broken
 

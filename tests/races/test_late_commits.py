@@ -10,7 +10,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.queues import claimer as line_module
-from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Line
+from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Claimer
 from django_pgbus.queues.message import Level
 from tests.line import COMMITTED, DEFAULT, LEASE, claim, claim_one, put, succeed
 from tests.sessions import sessions, until
@@ -57,7 +57,7 @@ def look(line, clock, leases=LEASE):
 @pytest.fixture
 def late(clock):
     """A line whose floor is above a message that only now is committed."""
-    line = Line()
+    line = Claimer()
     with sessions() as producer:
         producer.open()
         (id,) = producer.do(put)
@@ -82,7 +82,7 @@ def test_a_late_commit_is_found_by_a_look(late, clock):
 
 def test_a_late_commit_is_found_by_a_look_after_the_worker_was_idle(clock):
     """An idle worker takes over the end of the line as its floor; the late one was in it already."""
-    line = Line()
+    line = Claimer()
     put()
     look(line, clock)
     succeed(claim_one(line=line))
@@ -100,7 +100,7 @@ def test_a_late_commit_is_found_by_a_look_after_the_worker_was_idle(clock):
 
 def test_a_short_late_commit_needs_neither():
     """Its wake-up may have been coalesced: a floor moves past a position only 50 ms after a claim that saw it."""
-    line = Line()
+    line = Claimer()
     with sessions() as producer:
         producer.open()
         (id,) = producer.do(put)
@@ -122,7 +122,7 @@ def test_without_wake_up_and_look_it_would_be_lost(late, clock):
 
 def test_a_wake_up_is_read_after_the_claim_in_flight(clock):
     """One that was read before the claim raised the floor would be overwritten; `Consumer` reads notes between claims."""
-    line = Line()
+    line = Claimer()
     with sessions() as producer:
         producer.open()
         (id,) = producer.do(put)
@@ -136,7 +136,7 @@ def test_a_wake_up_is_read_after_the_claim_in_flight(clock):
 
 
 def test_lowering_reaches_below_what_claims_have_passed_but_not_the_floor(clock):
-    line = Line()
+    line = Claimer()
     ids = put(2)
     with sessions() as other:
         other.open()
@@ -152,7 +152,7 @@ def test_the_first_position_ever_is_not_below_the_floor(clock):
     """A fresh sequence says 1 before it has given it: an idle worker must not take that as passed."""
     with sessions() as other:
         other.sql("ALTER SEQUENCE pgbus_position RESTART WITH 1")
-    line = Line()
+    line = Claimer()
     for _ in range(5):
         look(line, clock)
     (id,) = put()
@@ -161,19 +161,19 @@ def test_the_first_position_ever_is_not_below_the_floor(clock):
 
 def test_a_long_row_of_leases_above_the_floor_does_not_hide_the_rest(clock):
     """Other workers hold more than a look reads: the floor must not pass what is free behind it."""
-    line = Line()
+    line = Claimer()
     look(line, clock)
     put(1100)
     put(1)
     look(line, clock)
-    assert len(claim(Line(), limit=1100)) == 1100
+    assert len(claim(Claimer(), limit=1100)) == 1100
     look(line, clock)
     assert len(claim(line)) == 1
 
 
 def test_looks_prove_in_between_polls_too(clock):
     """Polls are more frequent than looks; what one of them proves must not be forgotten before the next look."""
-    line = Line()
+    line = Claimer()
     put(3)
     claim(line)
     look(line, clock)
@@ -188,7 +188,7 @@ def test_looks_prove_in_between_polls_too(clock):
 
 def test_wake_ups_that_come_late_do_not_hold_the_floor_down(clock):
     """Under load most of them do: what they name was claimed already, and only what is not below them is in doubt."""
-    line = Line()
+    line = Claimer()
     for _ in range(40):
         put()
         (delivery,) = claim(line)
@@ -199,7 +199,7 @@ def test_wake_ups_that_come_late_do_not_hold_the_floor_down(clock):
 
 
 def test_a_wake_up_from_far_below_takes_the_floor_down_to_it(clock):
-    line = Line()
+    line = Claimer()
     put(10)
     first, *_ = passed_over(line, clock, 10)
     line.lower(DEFAULT, first.position)
@@ -207,7 +207,7 @@ def test_a_wake_up_from_far_below_takes_the_floor_down_to_it(clock):
 
 
 def test_a_claim_that_stopped_at_its_limit_lets_the_floor_rise_only_as_far_as_it_looked(clock):
-    line = Line()
+    line = Claimer()
     with sessions() as producer:
         producer.open()
         late = producer.do(put, 3)
@@ -221,7 +221,7 @@ def test_a_claim_that_stopped_at_its_limit_lets_the_floor_rise_only_as_far_as_it
 
 
 def test_levels_behind_one_that_fills_a_claim_have_not_been_looked_at(clock):
-    line, levels = Line(), [Level("default", 9), DEFAULT]
+    line, levels = Claimer(), [Level("default", 9), DEFAULT]
     with sessions() as producer:
         producer.open()
         (late,) = producer.do(put)

@@ -16,10 +16,10 @@ from django_pgbus import signals
 from django_pgbus.insights.stats import Window, overall
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues import sql
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import HandBack, Superseded
-from django_pgbus.tasks.lifecycle import GaveUp, PutOff, Success
+from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled, Success
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.completer import Completer
 from tests.insights.rows import NUMBERS
@@ -28,10 +28,10 @@ from tests.line import (
     ERROR,
     claim,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
-    lapse,
     put,
     release,
     state,
@@ -47,11 +47,11 @@ def success(delivery, result="null"):
 
 
 def retry(delivery, delay=0.0, error=ERROR):
-    return PutOff(delivery=delivery, delay=delay, reason="retry", error=error, ran_for=0.1, ended=time.monotonic())
+    return Rescheduled(delivery=delivery, delay=delay, reason="retry", error=error, ran_for=0.1, ended=time.monotonic())
 
 
 def death(delivery):
-    return GaveUp(delivery=delivery, reason="exhausted", error=ERROR, ran_for=0.1, ended=time.monotonic())
+    return DeadLettered(delivery=delivery, reason="exhausted", error=ERROR, ran_for=0.1, ended=time.monotonic())
 
 
 def back(delivery):
@@ -75,7 +75,7 @@ def completer():
     """A completer stepped by hand in a session of its own."""
     with sessions() as session:
         session.do(connections.close_all)
-        held = Held()
+        held = HeldDeliveries()
         completer = Completer(held, Reporter(None, held), lambda: None)
         completer.stop()  # It collects nothing any more: each step writes what is there.
 
@@ -161,7 +161,7 @@ def test_one_that_was_superseded_is_told_so(how, completer, superseded, caplog):
     if how == "handed back":
         hand_back(old)
     else:
-        lapse(id)
+        expire_leases(id)
         release(id)
     if how == "taken over":
         claim_one()
@@ -277,7 +277,7 @@ def test_a_claim_whose_reply_was_lost_lapses_and_costs_no_attempt():
     """Nobody knows that he holds it: it is released once its lease is over, as one that never started."""
     (id,) = put()
     claim(worker=uuid.uuid4())
-    lapse(id)
+    expire_leases(id)
     release(id)
     delivery = claim_one()
     assert (delivery.delivery, delivery.attempts) == (2, 1)

@@ -18,7 +18,7 @@ from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, Uniq
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.tasks.lifecycle import admission, releasing
-from django_pgbus.tasks.sweeps import GoOn, SlotReaper
+from django_pgbus.tasks.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests import constrained
 from tests.constrained import (
@@ -26,13 +26,13 @@ from tests.constrained import (
     alone_and_one,
     claim_and_pick_up,
     enqueue,
+    expire_job_and_slot_leases,
     keys,
     make_parked_due,
     one,
     one_or_error,
     parked,
     run,
-    silence,
     slots,
     two,
     unique_and_one,
@@ -40,13 +40,13 @@ from tests.constrained import (
 )
 from tests.line import COMMITTED, claim_one, give_up, snooze, state, succeed
 from tests.races.guards import (
-    as_if_it_died_before_it_looked,
-    at_once,
     fails_if,
-    nobody_looks_again,
-    patient,  # noqa: F401  (a fixture for all tests here)
+    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
+    run_without_blocking,
+    skipping_promotion_check,
     started,
     without,
+    without_promotion_check,
 )
 from tests.sessions import sessions
 
@@ -69,7 +69,7 @@ ORDERS = [
 
 
 @pytest.mark.parametrize("order", ORDERS, ids=", ".join)
-@fails_if(nobody_looks_again)
+@fails_if(without_promotion_check)
 def test_a_job_that_is_parked_while_the_slot_is_freed_is_let_in(order):
     """Whichever way park and release overlap (rails/solid_queue#689); without the look after a commit it is stranded."""
     delivery = started(one, "a")
@@ -92,7 +92,7 @@ def test_a_job_that_is_parked_while_the_slot_is_freed_is_let_in(order):
 
 
 @pytest.mark.parametrize("end", ["succeed", "snooze", "give up", "discard", "presumed dead", "release"])
-@fails_if(nobody_looks_again)
+@fails_if(without_promotion_check)
 def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
     """The park is not committed yet when the slot is freed; without the looks it is stranded."""
     delivery = started(one, "a")
@@ -101,7 +101,7 @@ def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
         "snooze": lambda: snooze(delivery),
         "give up": lambda: give_up(delivery),
         "discard": lambda: (lifecycle.hand_back([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
-        "presumed dead": lambda: (silence(delivery), lifecycle.presume_dead(10)),
+        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), lifecycle.presume_dead(10)),
         "release": lambda: lifecycle.release("a", even_running=True),
     }
     with sessions() as web:
@@ -113,7 +113,7 @@ def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
     assert (state(second), slots("a")) == ("ready", {second: 1})
 
 
-@fails_if(nobody_looks_again)
+@fails_if(without_promotion_check)
 def test_a_job_that_is_parked_for_a_key_while_it_is_freed_is_let_in():
     """The pick-up sees the key held and parks; its holder, who waits for that, frees it. Without the looks: stranded."""
     holder = started(alone, "a")
@@ -144,10 +144,10 @@ def test_a_pick_up_that_meets_a_settlement_waits_and_has_the_key():
 
 
 def test_the_sweep_lets_in_whom_a_process_parked_and_died():
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         ids = [enqueue(one, key) for key in "aab"]
     assert parked() == ids
-    assert GoOn().sweep() == 2
+    assert PromotionSweep().sweep() == 2
     assert [state(id) for id in ids] == ["ready", "parked", "ready"]
 
 
@@ -155,31 +155,31 @@ def test_the_sweep_lets_in_who_waits_for_what_a_process_freed_and_died():
     running, alone_there = started(one, "a"), started(alone, "k")
     waits_for_slot, waits_for_key = enqueue(one, "a"), enqueue(alone, "k")
     claim_and_pick_up()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(running, alone_there)
     assert parked() == [waits_for_slot, waits_for_key]
-    assert GoOn().sweep() == 2
+    assert PromotionSweep().sweep() == 2
     assert [state(waits_for_slot), state(waits_for_key)] == ["ready", "ready"]
 
 
 def test_the_sweep_lets_in_what_is_due_and_nobody_looked_at():
     later = enqueue(one, "a", after=60)
     make_parked_due(later)
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert state(later) == "ready"
 
 
 @fails_if(without("concurrency.LOCK_FREE", "SKIP LOCKED"))
 def test_the_sweep_is_correct_when_two_run_it():
     Semaphore.objects.create(key="a", capacity=2)
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         ids = [enqueue(two, "a") for _ in range(4)]
     with sessions(2) as (first, second):
         first.open()
-        assert first.do(GoOn().sweep) == 2
-        assert at_once(second, GoOn().sweep) == 0
+        assert first.do(PromotionSweep().sweep) == 2
+        assert run_without_blocking(second, PromotionSweep().sweep) == 0
         first.commit()
-        assert second.do(GoOn().sweep) == 0
+        assert second.do(PromotionSweep().sweep) == 0
     assert (slots("a"), parked()) == ({ids[0]: 1, ids[1]: 2}, ids[2:])
 
 
@@ -198,13 +198,13 @@ def test_an_enqueue_waits_for_no_callers_transaction():
     with sessions(2) as (ann, bob):
         ann.open()
         first = ann.do(enqueue, two, "a")
-        second = at_once(bob, enqueue, two, "a")
+        second = run_without_blocking(bob, enqueue, two, "a")
         assert state(second) == "ready"
         ann.commit()
     assert state(first) == "parked"
 
 
-@fails_if(without("concurrency.LOCK_FREE", "SKIP LOCKED"), nobody_looks_again)
+@fails_if(without("concurrency.LOCK_FREE", "SKIP LOCKED"), without_promotion_check)
 def test_a_completion_waits_for_no_callers_transaction():
     """
     The caller holds the semaphore, since it had to be decided at once whether its job is let in.
@@ -216,10 +216,10 @@ def test_a_completion_waits_for_no_callers_transaction():
     with sessions(2) as (caller, worker):
         caller.open()
         accepted = caller.do(enqueue, two_or_error, "a")
-        third = at_once(worker, enqueue, two, "b")
-        waiting = at_once(worker, enqueue, two, "a")
+        third = run_without_blocking(worker, enqueue, two, "b")
+        waiting = run_without_blocking(worker, enqueue, two, "a")
         assert state(waiting) == "parked"
-        assert at_once(worker, succeed, delivery) == {delivery.id}
+        assert run_without_blocking(worker, succeed, delivery) == {delivery.id}
         assert state(waiting) == "parked", "its semaphore is the caller's"
         caller.commit()
     assert slots("a") == {accepted: 2, waiting: 1}
@@ -233,7 +233,7 @@ def test_whoever_held_the_semaphore_and_rolled_back_leaves_it_to_the_sweep():
         waiting = enqueue(one, "a")
         assert state(waiting) == "parked"
         caller.roll_back()
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert (state(waiting), slots("a")) == ("ready", {waiting: 1})
 
 
@@ -342,7 +342,7 @@ def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, mon
 @pytest.mark.parametrize("task", [unique_and_one, unique_or_error], ids=["block", "raise"])
 def test_an_enqueue_whose_commit_was_not_answered_is_there_with_all_it_took(task, monkeypatch):
     """The caller sees an error and the job is there: key and slot are kept beside it, and it runs."""
-    real = tasks_sql.ENTER
+    real = tasks_sql.ADMIT
 
     class LosesItsReply:
         def rows(self, **params):
@@ -350,14 +350,14 @@ def test_an_enqueue_whose_commit_was_not_answered_is_there_with_all_it_took(task
             raise OperationalError("server closed the connection unexpectedly")
 
     with monkeypatch.context() as patch:
-        patch.setattr(tasks_sql, "ENTER", LosesItsReply())
+        patch.setattr(tasks_sql, "ADMIT", LosesItsReply())
         if task is unique_and_one:  # in autocommit the statement has taken effect
             with pytest.raises(OperationalError):
                 task.enqueue("a")
         else:  # in a transaction nothing has
             with pytest.raises(OperationalError):
                 task.enqueue("a")
-    GoOn().sweep()
+    PromotionSweep().sweep()
     if task is unique_and_one:
         delivery = run()
         assert keys() == {"a": delivery.id}
@@ -402,22 +402,22 @@ def test_an_enqueue_in_a_savepoint_that_rolls_back_takes_no_look_with_it():
 )
 def test_a_parked_row_that_cannot_be_read_never_stops_the_others(constraints):
     """Damaged by hand, or written by a newer version during a rolling deploy."""
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         bad, good = enqueue(one, "a"), enqueue(one, "b")
     if isinstance(constraints, str):
         constraints = json.loads(BlockedExecution.objects.get(id=bad).constraints)
         constraints["limit"]["newer"] = 1
     BlockedExecution.objects.filter(id=bad).update(constraints=json.dumps(constraints))
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert state(good) == "ready"
 
 
 @pytest.mark.parametrize("place", ["its own", "another's"])
 def test_a_slot_that_a_restore_left_behind_stops_no_promotion(place):
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         bad, good = enqueue(one, "a"), enqueue(one, "b")
     Slot.objects.create(message_id=bad, key="a" if place == "its own" else "c", ordinal=1, duration=900)
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert state(good) == "ready"
     SlotReaper().reap()
     assert state(bad) == "ready"

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import queue
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
 from tests.line import COMMITTED, DEFAULT, LEASE, claim_one, put, succeed, work
@@ -19,7 +19,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def paused(line=None):
-    return (line or Line()).poll([], [], LEASE).levels
+    return (line or Claimer()).poll([], [], LEASE).levels
 
 
 def test_a_poll_sees_a_pause_once_it_is_committed():

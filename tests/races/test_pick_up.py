@@ -15,8 +15,8 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.fetch import FetchLoop
 from tests import jobs
 from tests.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
-from tests.line import COMMITTED, claim, lapse, put, release, state, succeed
-from tests.races.guards import as_if_it_died_before_it_looked, fails_if, patch_lifecycle, started, without
+from tests.line import COMMITTED, claim, expire_leases, put, release, state, succeed
+from tests.races.guards import fails_if, patch_lifecycle, skipping_promotion_check, started, without
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
@@ -55,7 +55,7 @@ def test_a_pick_up_that_fails_runs_nothing_and_costs_nothing(when, worker):  # n
         def fails(deliveries):
             patch.setattr(lifecycle, "pick_up", real)
             if when != "before the commit":
-                with as_if_it_died_before_it_looked():
+                with skipping_promotion_check():
                     real(deliveries)
             raise OperationalError("server closed the connection unexpectedly")
 
@@ -93,7 +93,7 @@ def test_a_delivery_that_was_superseded_before_its_pick_up_takes_nothing():
     """Its process stood still between claim and pick-up; another has claimed the job meanwhile."""
     id = enqueue(alone_and_one, "k", "s")
     (old,) = claim()
-    lapse(id)
+    expire_leases(id)
     release(id)
     (new,) = claim()
     assert lifecycle.pick_up([old]).lost == [old]

@@ -16,9 +16,9 @@ from django_pgbus.concurrency import sql
 from django_pgbus.models import DeadLetter, Semaphore
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.constraints import terms_of
-from django_pgbus.tasks.sweeps import GoOn
-from django_pgbus.tasks.sweeps import SemaphoreForgetter as Forgetter
+from django_pgbus.tasks.constraints import limit_for_parked
+from django_pgbus.tasks.sweeps import PromotionSweep
+from django_pgbus.tasks.sweeps import SemaphoreReaper as Forgetter
 from tests import constrained
 from tests.constrained import (
     claim_and_pick_up,
@@ -33,25 +33,25 @@ from tests.constrained import (
     two,
     unique_or_error,
 )
-from tests.line import COMMITTED, changed, give_up, state, succeed
+from tests.line import COMMITTED, give_up, mutated_statement, state, succeed
 from tests.races.guards import (
-    as_if_it_died_before_it_looked,
-    at_once,
-    came_to,
     fails_if,
-    nobody_looks_again,
+    outcome_of,
+    run_without_blocking,
+    skipping_promotion_check,
     started,
     waits,
     without,
+    without_promotion_check,
 )
-from tests.sessions import execute, sessions, strict_session
+from tests.sessions import execute, repeatable_read_session, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def park(task, *args, number=1):
     """Park, and let nobody in yet."""
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         return [enqueue(task, *args) for _ in range(number)]
 
 
@@ -66,18 +66,18 @@ def test_of_two_who_promote_one_passes_over():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(lifecycle.let_in, ["a"]) == 1
-        assert at_once(bob, lifecycle.let_in, ["a"]) == 0
+        assert run_without_blocking(bob, lifecycle.let_in, ["a"]) == 0
         ann.commit()
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
 def test_room_that_was_seen_before_the_lock_is_counted_again():
     first, second = park(one, "a", number=2)
-    seen = slots_module.look(["a"], terms_of)
+    seen = slots_module.find_promotable(["a"], limit_for_parked)
     assert list(seen) == ["a"]
     with sessions() as other:
         assert other.do(lifecycle.let_in, ["a"]) == 1
-    slots_module.promote(seen, terms_of)
+    slots_module.promote(seen, limit_for_parked)
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
@@ -88,7 +88,7 @@ def test_who_promotes_and_dies_leaves_nothing_behind():
         assert ann.do(lifecycle.let_in, ["a"]) == 1
         ann.roll_back()
     assert (slots(), parked()) == ({}, [first, second])
-    assert GoOn().sweep() == 1
+    assert PromotionSweep().sweep() == 1
     assert slots("a") == {first: 1}
 
 
@@ -98,7 +98,7 @@ def test_what_a_person_discards_is_passed_over_and_the_next_goes():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(lifecycle.discard, [first]).settled == {first}
-        assert at_once(worker, lifecycle.let_in, ["a"]) == 1
+        assert run_without_blocking(worker, lifecycle.let_in, ["a"]) == 1
         person.commit()
     assert (state(first), slots("a")) == ("discarded", {second: 1})
 
@@ -123,7 +123,7 @@ def test_discard_parked_passes_over_what_is_being_promoted():
     with sessions(2) as (worker, person):
         worker.open()
         assert worker.do(lifecycle.let_in, ["a"]) == 1
-        assert at_once(person, concurrency.discard_parked, "a") == 2
+        assert run_without_blocking(person, concurrency.discard_parked, "a") == 2
         worker.commit()
     assert [state(id) for id in (first, *others)] == ["ready", "discarded", "discarded"]
 
@@ -134,7 +134,7 @@ def test_a_promotion_passes_over_what_discard_parked_settles():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(lambda: concurrency.discard_parked("a", up_to=ids[-1])) == 3
-        assert at_once(worker, lifecycle.let_in, ["a"]) == 0
+        assert run_without_blocking(worker, lifecycle.let_in, ["a"]) == 0
         person.commit()
     assert {state(id) for id in ids} == {"discarded"}
     assert slots() == {}
@@ -147,7 +147,7 @@ def test_two_who_move_what_is_due_pass_each_other_over():
     with sessions(2) as (ann, bob):
         ann.open()
         ann.do(lifecycle.move_due, ["default"])
-        at_once(bob, lifecycle.move_due, ["default"])
+        run_without_blocking(bob, lifecycle.move_due, ["default"])
         ann.commit()
     assert slots("a") == {later: 1}
 
@@ -178,7 +178,7 @@ def test_of_two_that_raise_the_second_waits_and_counts_the_first():
         begun = bob.begin(enqueue, one_or_error, "a")
         assert waits(bob, begun)
         ann.commit()
-        assert came_to(begun) is ConcurrencyLimitExceeded
+        assert outcome_of(begun) is ConcurrencyLimitExceeded
     assert slots("a") == {first: 1}
 
 
@@ -205,7 +205,7 @@ def test_who_makes_a_semaphore_is_waited_for_by_who_must_be_decided(task):
         begun = bob.begin(lambda: task.enqueue("a"))
         bob.wait_until_blocked()
         ann.commit()
-        came = came_to(begun)
+        came = outcome_of(begun)
     assert came is ConcurrencyLimitExceeded or came.status == "FAILED"
     assert slots("a") == {first: 1}
 
@@ -218,7 +218,7 @@ def test_who_makes_a_semaphore_is_passed_over_by_a_promotion():
     with sessions(2) as (caller, web):
         caller.open()
         first = caller.do(enqueue, one_or_error, "a")
-        waiting = at_once(web, enqueue, one, "a")
+        waiting = run_without_blocking(web, enqueue, one, "a")
         assert state(waiting) == "parked"
         caller.commit()
     assert (slots("a"), state(waiting)) == ({first: 1}, "parked")
@@ -230,7 +230,7 @@ def advisory_locks():
 
 @pytest.fixture
 def two_are_announced(monkeypatch):
-    monkeypatch.setattr(slots_module, "ANNOUNCED", 2)
+    monkeypatch.setattr(slots_module, "MAX_ADVISORY_LOCKS", 2)
 
 
 @pytest.mark.parametrize("at_a_time", [1, 6])
@@ -250,7 +250,7 @@ def test_the_limit_of_a_semaphore_that_is_made_unannounced_holds(two_are_announc
         begun = bob.begin(enqueue, one_or_error, "c")
         bob.wait_until_blocked()
         ann.commit()
-        assert came_to(begun) is ConcurrencyLimitExceeded
+        assert outcome_of(begun) is ConcurrencyLimitExceeded
     assert slots("c") == {last: 1}
 
 
@@ -264,13 +264,15 @@ def test_a_promotion_passes_over_a_semaphore_that_is_made_unannounced(two_are_an
         assert (state(stays), state(goes)) == ("parked", "ready")
         assert "ERROR" not in caplog.text, "nothing has failed"
         caller.roll_back()
-    assert GoOn().sweep() == 1
+    assert PromotionSweep().sweep() == 1
 
 
 def test_more_are_promoted_at_once_than_one_statement_takes(monkeypatch):
-    monkeypatch.setattr(slots_module, "ROWS", 3)
+    monkeypatch.setattr(slots_module, "MAX_ROWS_PER_STATEMENT", 3)
     ids = [id for key in "abcd" for id in park(two, key, number=2)]
-    assert [row.id for row in slots_module.promote(slots_module.look("abcd", terms_of), terms_of)] == ids
+    assert [
+        row.id for row in slots_module.promote(slots_module.find_promotable("abcd", limit_for_parked), limit_for_parked)
+    ] == ids
     assert slots() == dict(zip(ids, [1, 2] * 4, strict=True))
 
 
@@ -280,8 +282,8 @@ def test_a_refusal_holds_no_lock_until_its_callers_transaction_ends():
     with sessions(2) as (caller, worker):
         caller.open()
         assert caller.do(lambda: one_or_none.enqueue("a").status) == "FAILED"
-        assert came_to(caller.begin(enqueue, one_or_error, "a")) is ConcurrencyLimitExceeded
-        assert at_once(worker, succeed, delivery) == {delivery.id}
+        assert outcome_of(caller.begin(enqueue, one_or_error, "a")) is ConcurrencyLimitExceeded
+        assert run_without_blocking(worker, succeed, delivery) == {delivery.id}
         assert state(waiting) == "ready", "its semaphore is free, though the caller's transaction is open"
         caller.commit()
 
@@ -323,7 +325,7 @@ def test_a_limit_that_is_lowered_is_honoured_at_the_next_promotion(monkeypatch):
     assert Semaphore.objects.get().capacity == 1
 
 
-@fails_if(nobody_looks_again)
+@fails_if(without_promotion_check)
 def test_a_limit_that_is_raised_is_honoured_with_the_next_look_of_anybody(monkeypatch_of_code):
     running = started(one, "a")
     waiting = park(one, "a", number=3)
@@ -346,7 +348,7 @@ def test_two_processes_with_different_code_never_hand_out_a_place_twice(monkeypa
         old.open()
         assert old.do(lifecycle.let_in, ["a"]) == 2
         declare(monkeypatch, two, to=1)
-        assert at_once(new, lifecycle.let_in, ["a"]) == 0
+        assert run_without_blocking(new, lifecycle.let_in, ["a"]) == 0
         old.commit()
         assert new.do(lifecycle.let_in, ["a"]) == 0
     assert slots("a") == {ids[0]: 1, ids[1]: 2}
@@ -369,7 +371,7 @@ def test_a_semaphore_that_is_swept_meanwhile_is_made_anew():
 
 @fails_if(
     without(
-        "concurrency.FORGET",
+        "concurrency.DELETE_UNUSED",
         "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)",
     )
 )
@@ -381,7 +383,7 @@ def test_a_semaphore_that_is_used_meanwhile_stays():
         patch.setattr(
             sql,
             "UNUSED",
-            changed(
+            mutated_statement(
                 "concurrency.UNUSED",
                 "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)",
             ),
@@ -396,18 +398,18 @@ def test_the_sweep_of_semaphores_waits_for_no_caller():
     with sessions(2) as (caller, sweeper):
         caller.open()
         caller.do(enqueue, one_or_error, "a")
-        assert at_once(sweeper, Forgetter().forget) == 0
+        assert run_without_blocking(sweeper, Forgetter().forget) == 0
         caller.commit()
 
 
-@fails_if(nobody_looks_again)
+@fails_if(without_promotion_check)
 def test_a_job_parked_while_its_semaphore_is_swept_is_let_in_after_its_commit():
     """The enqueue found the semaphore locked and passed over; who had swept it looks again once that is committed."""
     Semaphore.objects.create(key="a", capacity=1)
     with sessions(2) as (sweeper, web):
         sweeper.open()
         assert sweeper.do(Forgetter().forget) == 1
-        waiting = at_once(web, enqueue, one, "a")
+        waiting = run_without_blocking(web, enqueue, one, "a")
         sweeper.commit()
     assert state(waiting) == "ready"
 
@@ -442,7 +444,7 @@ def test_a_connection_that_is_set_to_repeatable_read_never_hands_out_a_place_twi
     """What it counts may date from before the lock; the place is taken, PostgreSQL says 40001, and it begins anew."""
     Semaphore.objects.create(key="a", capacity=number)
     ids = park(one if number == 1 else two, "a", number=4)
-    with sessions() as other, strict_session() as strict, pytest.MonkeyPatch.context() as patch:
+    with sessions() as other, repeatable_read_session() as strict, pytest.MonkeyPatch.context() as patch:
         real = sql.LOCK_FREE
 
         class Meanwhile:
@@ -452,6 +454,6 @@ def test_a_connection_that_is_set_to_repeatable_read_never_hands_out_a_place_twi
                 return real.tuples(**params)
 
         patch.setattr(sql, "LOCK_FREE", Meanwhile())
-        assert came_to(strict.begin(lifecycle.let_in, ["a"])) == 0
+        assert outcome_of(strict.begin(lifecycle.let_in, ["a"])) == 0
     assert slots("a") == {id: place for place, id in enumerate(ids[:number], start=1)}
     assert parked() == ids[number:]

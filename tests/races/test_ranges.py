@@ -18,11 +18,11 @@ from django_pgbus.models import EntryException, KeyLease, RangeLease
 from django_pgbus.postgres import Statement
 from django_pgbus.streams import groups, sql
 from django_pgbus.streams.consuming import handling, leases
-from django_pgbus.streams.consuming.leases import Failure
+from django_pgbus.streams.consuming.leases import EntryFailure
 from tests.line import COMMITTED
-from tests.races.guards import at_once, fails_if, waits, without
+from tests.races.guards import fails_if, run_without_blocking, waits, without
 from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared, positions
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append_in_vain, cursor, lapse_ranges, log_of, polls
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -30,7 +30,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 @pytest.fixture(autouse=True)
 def _only_these() -> Iterator[None]:
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
@@ -42,8 +42,8 @@ def failed() -> list[int]:
     return list(EntryException.objects.order_by("position").values_list("position", flat=True))
 
 
-def a_failure(position: int, key: str | None = None) -> Failure:
-    return Failure(position=position, attempts=1, delay=0.0, key=key, exception="builtins.ValueError")
+def a_failure(position: int, key: str | None = None) -> EntryFailure:
+    return EntryFailure(position=position, attempts=1, delay=0.0, key=key, exception="builtins.ValueError")
 
 
 def claimed_first(claimer: Claimer) -> Any:
@@ -157,7 +157,7 @@ def test_who_has_lost_a_range_frees_none_with_its_next_claim():
     assert open_ranges() == [(0, 5), (5, 6)]
 
 
-@fails_if(without("streams.HAND_BACK", WHOEVER))
+@fails_if(without("streams.REQUEUE_RANGE", WHOEVER))
 def test_who_has_lost_a_range_hands_nothing_back():
     a_stream(entries=5)
     a_group()
@@ -165,11 +165,11 @@ def test_who_has_lost_a_range_hands_nothing_back():
     lost = old.claim().range
     lapse_ranges()
     leases.reclaim(new.group, worker=new.worker, lease=30.0, token=uuid.uuid4())
-    wrote = leases.hand_back(lost.token, 3, [a_failure(2)])
+    wrote = leases.requeue(lost.token, 3, [a_failure(2)])
     assert (wrote, failed(), open_ranges()) == (False, [], [(0, 5)])
 
 
-@fails_if(without("streams.TAKE_APART", WHOEVER))
+@fails_if(without("streams.SPLIT_RANGE", WHOEVER))
 def test_who_has_lost_a_range_does_not_take_it_apart():
     a_stream(entries=5)
     a_group()
@@ -177,7 +177,7 @@ def test_who_has_lost_a_range_does_not_take_it_apart():
     lost = old.claim().range
     lapse_ranges()
     leases.reclaim(new.group, worker=new.worker, lease=30.0, token=uuid.uuid4())
-    assert (leases.take_apart(lost, {}, ""), failed(), open_ranges()) == (0, [], [(0, 5)])
+    assert (leases.split(lost, {}, ""), failed(), open_ranges()) == (0, [], [(0, 5)])
 
 
 @fails_if(without("streams.RECLAIM", "AND lease.until < statement_timestamp()"))
@@ -202,7 +202,7 @@ def test_two_take_over_at_the_same_time():
         group, worker = dead.group, uuid.uuid4()
         a.open()
         one = a.do(leases.reclaim, group, worker=worker, lease=30.0, token=uuid.uuid4())
-        other = at_once(b, lambda: leases.reclaim(group, worker=worker, lease=30.0, token=uuid.uuid4()))
+        other = run_without_blocking(b, lambda: leases.reclaim(group, worker=worker, lease=30.0, token=uuid.uuid4()))
         a.commit()
     assert (positions(one), positions(other)) == ([1, 2, 3, 4, 5], [6, 7, 8, 9, 10])
 
@@ -367,7 +367,7 @@ def test_a_range_that_is_handled_while_its_group_is_rewound_is_committed_by_nobo
     assert Claimer().poll() == list(range(1, 11))
 
 
-@fails_if(without("streams.DROP_EXCEPTIONS", "AND exception.position > %(position)s::bigint"))
+@fails_if(without("streams.DROP_RETRY_ENTRIES", "AND exception.position > %(position)s::bigint"))
 def test_what_failed_below_is_kept_and_above_it_comes_again():
     a_stream(entries=10)
     a_group()

@@ -8,7 +8,7 @@ from django_pgbus.models import DeadLetter, Message
 from django_pgbus.queues import sql
 from django_pgbus.tasks import lifecycle
 from tests.line import COMMITTED, claim_one, give_up, put, state, succeed
-from tests.sessions import PATIENCE, sessions
+from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -31,7 +31,7 @@ def test_two_who_redrive_and_it_is_in_the_line_once(dead):
         late = bob.begin(redrive, [dead])
         bob.wait_until_blocked()
         ann.commit()
-        assert late.result(PATIENCE) == []
+        assert late.result(TIMEOUT_SECONDS) == []
     assert Message.objects.filter(id=dead).count() == 1
 
 
@@ -42,7 +42,7 @@ def test_a_redrive_against_a_discard_and_one_of_them_finds_nothing(dead):
         late = bob.begin(lifecycle.discard_dead, [dead])
         bob.wait_until_blocked()
         ann.commit()
-        assert late.result(PATIENCE) == []
+        assert late.result(TIMEOUT_SECONDS) == []
     assert state(dead) == "ready"
 
 

@@ -17,14 +17,14 @@ from django_pgbus.tasks import lifecycle
 from tests.constrained import claim_and_pick_up, enqueue, one, parked, slots
 from tests.line import COMMITTED, LEASE, SAME_HELD, claim, claim_one, fail, holding, make_due, state, succeed
 from tests.races.guards import (
-    as_if_it_died_before_it_looked,
-    at_once,
-    came_to,
     fails_if,
-    nobody_looks_again,
+    outcome_of,
+    run_without_blocking,
+    skipping_promotion_check,
     started,
     waits,
     without,
+    without_promotion_check,
 )
 from tests.sessions import sessions
 
@@ -47,7 +47,7 @@ def every_pick_up_finds_a_slot(monkeypatch):
 @fails_if(every_pick_up_finds_a_slot)
 def test_a_job_whose_slot_was_released_before_its_pick_up_is_parked():
     first = enqueue(one, "a")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         second = enqueue(one, "a", after=None)
         assert release() == 1
     lifecycle.let_in(["a"])  # the best goes first, and the first stands in the line already
@@ -57,7 +57,9 @@ def test_a_job_whose_slot_was_released_before_its_pick_up_is_parked():
     assert slots("a") == {second: 1}
 
 
-@fails_if(without("concurrency.FREE_SEEN", ("slot.leased_until IS NOT DISTINCT FROM seen.leased_until", "true")))
+@fails_if(
+    without("concurrency.FREE_IF_UNCHANGED", ("slot.leased_until IS NOT DISTINCT FROM seen.leased_until", "true"))
+)
 def test_a_release_that_waited_for_a_pick_up_leaves_its_slot():
     """What it saw on the slot's row is tested again after the wait: the lease has changed."""
     id = enqueue(one, "a")
@@ -67,18 +69,18 @@ def test_a_release_that_waited_for_a_pick_up_leaves_its_slot():
         begun = person.begin(release)
         assert waits(person, begun)
         worker.commit()
-        assert came_to(begun) == 0
+        assert outcome_of(begun) == 0
     assert slots("a") == {id: 1}
 
 
-@fails_if(without("concurrency.FREE_SEEN", ("message.leased_until IS NOT NULL", "false")))
+@fails_if(without("concurrency.FREE_IF_UNCHANGED", ("message.leased_until IS NOT NULL", "false")))
 def test_a_release_that_meets_a_claim_leaves_the_slot():
     """Its job was to be tried again and stood among the delayed; it is claimed while the release is under way."""
     delivery = started(one, "a")
     fail(delivery, delay=60)
     assert Delayed.objects.exists()
     with pytest.MonkeyPatch.context() as patch:
-        real = slots_module.free_seen
+        real = slots_module.free_if_unchanged
 
         def meanwhile(seen):
             with sessions() as worker:
@@ -87,7 +89,7 @@ def test_a_release_that_meets_a_claim_leaves_the_slot():
                 assert worker.do(claim_one).id == delivery.id
             return real(seen)
 
-        patch.setattr(slots_module, "free_seen", meanwhile)
+        patch.setattr(slots_module, "free_if_unchanged", meanwhile)
         assert release() == 0
     assert slots("a") == {delivery.id: 1}
 
@@ -99,8 +101,8 @@ def test_a_release_passes_over_what_is_being_picked_up():
     with sessions(2) as (worker, person):
         worker.open()
         assert worker.do(lifecycle.pick_up, [delivery]).taken == [delivery]
-        assert at_once(person, release) == 0
-        assert at_once(person, release_all) == 0, "locked means live"
+        assert run_without_blocking(person, release) == 0
+        assert run_without_blocking(person, release_all) == 0, "locked means live"
         worker.commit()
     assert slots("a") == {id: 1}
     assert succeed(delivery) == {id}
@@ -142,16 +144,16 @@ def test_a_claim_passes_over_what_is_being_released():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(release) == 1
-        assert [d.id for d in at_once(worker, claim)] == [other]
+        assert [d.id for d in run_without_blocking(worker, claim)] == [other]
         person.commit()
 
 
 @pytest.mark.parametrize("comes_back_by", ["beat", "completion"])
-@fails_if(nobody_looks_again, every_pick_up_finds_a_slot)
+@fails_if(without_promotion_check, every_pick_up_finds_a_slot)
 def test_release_of_all_never_goes_past_the_limit(comes_back_by):
     """The run that held the slot is fenced out, the next is let in, and the old job has to wait for its turn."""
     old = started(one, "a")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         second = enqueue(one, "a")
     assert release_all() == 1
     assert slots("a") == {second: 1}
@@ -171,7 +173,7 @@ def test_two_who_release_free_a_slot_once():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(release) == 1
-        assert at_once(bob, release) == 0
+        assert run_without_blocking(bob, release) == 0
         ann.commit()
     assert slots("a") == {waiting: 1}
     assert state(id) == "ready"

@@ -15,7 +15,7 @@ from django_pgbus.streams.consuming import routing
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, waits, without
 from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, let_others_end, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
 from tests.streams.producing import TRIES, append, append_in_vain, cursor, log_of, take_id, two_producers, undisturbed
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -25,7 +25,7 @@ XMAX = "pg_current_xact_id()", "pg_snapshot_xmax(pg_current_snapshot())"
 
 @pytest.fixture(autouse=True)
 def _only_these() -> Iterator[None]:
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
@@ -42,7 +42,7 @@ class Router(Claimer):
 
     def rounds(self, times: int = 3) -> None:
         for _ in range(times):
-            let_others_end()
+            wait_for_other_transactions()
             self.look()
             self.route()
 
@@ -88,7 +88,7 @@ def test_the_older_one_commits_first(commits, fresh):
 
 def does_not_remember(monkeypatch):
     """if nobody remembers what was routed above the mark"""
-    without("streams.NOTE_ROUTED", ("FROM unnest", "FROM (SELECT WHERE false) AS none, unnest"))(monkeypatch)
+    without("streams.RECORD_ROUTED", ("FROM unnest", "FROM (SELECT WHERE false) AS none, unnest"))(monkeypatch)
 
 
 @fails_if(does_not_remember)
@@ -189,7 +189,7 @@ def test_what_is_rolled_back_was_not_routed():
     router = Router()
     router.look()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sql.MOVE_MARK.__class__, "count", None)
+        patch.setattr(sql.ADVANCE_CURSOR.__class__, "count", None)
         with pytest.raises(TypeError):
             router.route()
     assert (sent(), cursor()[:2]) == ([], (0, 0))

@@ -8,12 +8,12 @@ import pytest
 from django.db import OperationalError, connection
 
 from django_pgbus.insights import sweeps
-from django_pgbus.insights.recording import Tally, Verdict
+from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.insights.stats import Window, overall, totals
 from django_pgbus.models import RunCount
 from tests.insights.rows import a_delivery, a_row, in_spans, in_totals, rows, write
 from tests.line import COMMITTED
-from tests.sessions import PATIENCE, sessions
+from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -27,7 +27,7 @@ def test_a_flush_beside_a_sweep_waits_for_nothing_and_is_not_lost():
     with sessions(2) as (sweeper, worker):
         sweeper.open()
         assert sweeper.do(sweeps.sum_written) == 1
-        assert worker.begin(write, "a", "b").result(PATIENCE) == 2
+        assert worker.begin(write, "a", "b").result(TIMEOUT_SECONDS) == 2
         assert total() == {"a": 4, "b": 1}
         sweeper.commit()
     assert total() == {"a": 4, "b": 1}
@@ -49,7 +49,7 @@ def test_a_reader_sees_each_run_once_before_and_after_the_commit():
 @pytest.mark.parametrize("ends", ["commit", "roll_back"])
 def test_two_sweeps_at_once_count_nothing_twice(ends, monkeypatch):
     """They take different rows of the same task; the second cannot have the total that the first has taken."""
-    monkeypatch.setattr(sweeps, "BATCH", 3)
+    monkeypatch.setattr(sweeps, "MAX_ROWS", 3)
     a_row("1 hour", "total", number=100)
     for n in range(6):
         a_row(f"{n + 2} minutes", number=1)
@@ -57,7 +57,7 @@ def test_two_sweeps_at_once_count_nothing_twice(ends, monkeypatch):
         one.open()
         assert one.do(sweeps.sum_written) == 3
         other.open()
-        assert other.begin(sweeps.sum_written).result(PATIENCE) == 3
+        assert other.begin(sweeps.sum_written).result(TIMEOUT_SECONDS) == 3
         assert other.do(sweeps.sum_written) == 0
         assert total() == {"t": 106}
         getattr(one, ends)()
@@ -76,13 +76,13 @@ def test_two_sweeps_of_the_same_rows_take_them_once():
         a_row(f"{n + 2} minutes")
     with sessions(2) as (one, other):
         counts = [session.begin(sweeps.sum_written) for session in (one, other)]
-        assert sum(count.result(PATIENCE) for count in counts) == 6
+        assert sum(count.result(TIMEOUT_SECONDS) for count in counts) == 6
     assert (total(), overall(Window.HOUR).succeeded) == ({"t": 6}, 6)
 
 
 def a_tally():
     tally = Tally()
-    tally.add(a_delivery(), Verdict.SUCCEEDED, 0.1)
+    tally.add(a_delivery(), RunOutcome.SUCCEEDED, 0.1)
     return tally
 
 
@@ -93,14 +93,14 @@ def test_a_locked_table_is_not_waited_for_and_nothing_is_lost():
         person.sql("LOCK TABLE pgbus_run_counts IN ACCESS EXCLUSIVE MODE")
         with pytest.raises(OperationalError, match="lock timeout"):
             worker.do(tally.write)
-        tally.add(a_delivery(), Verdict.FAILED, 0.1)
+        tally.add(a_delivery(), RunOutcome.FAILED, 0.1)
         person.roll_back()
         assert worker.do(tally.write) == 1
         assert worker.sql("SHOW lock_timeout") == [("0",)], "it was for that transaction only"
     assert RunCount.objects.values_list("succeeded", "failed").get() == (1, 1)
 
 
-@pytest.mark.parametrize("statement", ["postgres.sql.WAIT_AT_MOST", "insights.sql.COUNT"])
+@pytest.mark.parametrize("statement", ["postgres.sql.SET_LOCK_TIMEOUT", "insights.sql.COUNT"])
 def test_what_certainly_was_not_written_is_kept(statement, monkeypatch):
     tally = a_tally()
 

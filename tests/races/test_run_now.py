@@ -13,7 +13,7 @@ from django_pgbus.tasks import lifecycle
 from tests.constrained import enqueue, make_parked_due, one
 from tests.line import COMMITTED, claim, claim_one, fail, make_due, put, snooze, state, succeed, work
 from tests.running import a_worker
-from tests.sessions import PATIENCE, sessions, until
+from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -71,7 +71,7 @@ def test_while_a_mover_has_it_the_person_waits_and_it_is_in_the_line_once():
         asked = person.begin(lifecycle.run_now, [id])
         person.wait_until_blocked()
         mover.commit()
-        assert asked.result(PATIENCE).left == {id}
+        assert asked.result(TIMEOUT_SECONDS).left == {id}
     assert [d.id for d in claim()] == [id]
 
 
@@ -84,7 +84,7 @@ def test_a_mover_that_rolls_back_leaves_it_to_the_person():
         asked = person.begin(lifecycle.run_now, [id])
         person.wait_until_blocked()
         mover.roll_back()
-        assert asked.result(PATIENCE).in_line == {id}
+        assert asked.result(TIMEOUT_SECONDS).in_line == {id}
     assert [d.id for d in claim()] == [id]
 
 
@@ -109,7 +109,7 @@ def test_of_two_people_one_moves_it():
         asked = other.begin(lifecycle.run_now, ids[::-1])
         other.wait_until_blocked()
         one_person.commit()
-        told = asked.result(PATIENCE)
+        told = asked.result(TIMEOUT_SECONDS)
     assert (told.in_line, told.left) == ({ids[2]}, {*ids[:2]})
     assert sorted(d.id for d in claim()) == ids
 
@@ -125,7 +125,7 @@ def test_a_discard_and_run_now_meet(first):
         asked = other.begin(calls[second], [id])
         other.wait_until_blocked()
         one_person.commit()
-        told = asked.result(PATIENCE)
+        told = asked.result(TIMEOUT_SECONDS)
     # A discard looks for what has moved meanwhile; there is nothing left to run of what was discarded.
     assert (told.settled if first == "run now" else told.left) == {id}
     assert state(id) == "discarded"
@@ -185,6 +185,6 @@ def test_while_a_mover_makes_it_due_the_person_waits_and_one_slot_is_given():
         asked = person.begin(lifecycle.run_now, [id])
         person.wait_until_blocked()
         mover.commit()
-        assert asked.result(PATIENCE).left == {id}
+        assert asked.result(TIMEOUT_SECONDS).left == {id}
     until(lambda: state(id) == "ready")
     assert Slot.objects.get().message_id == id

@@ -188,6 +188,6 @@ def test_the_caller_can_catch_a_refused_enqueue_and_go_on():
     with transaction.atomic():
         put()
         with pytest.raises(Exception, match="json"), transaction.atomic():
-            lifecycle.enqueue(lifecycle.NewWork(task="t", payload="not json", queue="default"))
+            lifecycle.enqueue(lifecycle.NewJob(task="t", payload="not json", queue="default"))
         put()
     assert Message.objects.count() == 2

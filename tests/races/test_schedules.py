@@ -47,7 +47,9 @@ def test_second_worker_skips_a_schedule_that_is_being_fired(other):
 def test_worker_that_dies_before_its_commit_loses_no_slot(other, monkeypatch):
     schedule("one", plain, every=HOUR)
     with monkeypatch.context() as patch:
-        patch.setattr(firing, "keep_hooks_apart", lambda *_: execute("SELECT pg_terminate_backend(pg_backend_pid())"))
+        patch.setattr(
+            firing, "isolate_commit_hooks", lambda *_: execute("SELECT pg_terminate_backend(pg_backend_pid())")
+        )
         with pytest.raises(Error):
             other.do(fire, at(1))
     execute("SELECT FROM pgbus_schedules FOR UPDATE")  # Waits until the server has rolled back.

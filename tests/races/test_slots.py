@@ -14,15 +14,15 @@ from django_pgbus.concurrency import sweeps
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import GoOn, SlotReaper
+from django_pgbus.tasks.sweeps import PromotionSweep, SlotReaper
 from tests.constrained import (
     alone_and_one,
     claim_and_pick_up,
     enqueue,
-    lapse_slots,
+    expire_job_and_slot_leases,
+    expire_slot_leases,
     one,
     parked,
-    silence,
     slots,
     two,
 )
@@ -31,21 +31,21 @@ from tests.line import (
     LEASE,
     SAME_HELD,
     SAME_OUTCOME,
-    changed,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
-    placed,
+    mutated_statement,
     release,
+    resolve_statement,
     server_started,
     snooze,
     state,
     succeed,
 )
-from tests.races.guards import as_if_it_died_before_it_looked, at_once, fails_if, started, waits, without
+from tests.races.guards import fails_if, run_without_blocking, skipping_promotion_check, started, waits, without
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -86,7 +86,7 @@ def everything():
 
 def test_a_beat_renews_the_slot_with_the_message():
     delivery = started(one, "a")
-    lapse_slots(delivery.id)
+    expire_slot_leases(delivery.id)
     before = slot_lease(delivery.id)
     assert renew(delivery).superseded == []
     assert slot_lease(delivery.id) > before
@@ -99,7 +99,7 @@ def test_a_beat_waits_for_no_slot_and_renews_it_with_the_next_one():
     with sessions(2) as (somebody, heart):
         somebody.open()
         somebody.sql("SELECT 1 FROM pgbus_semaphore_slots WHERE message_id = %s FOR UPDATE", delivery.id)
-        assert at_once(heart, renew, delivery, other).superseded == []
+        assert run_without_blocking(heart, renew, delivery, other).superseded == []
         assert slot_lease(delivery.id) == before[0]
         assert slot_lease(other.id) > before[1]
         somebody.commit()
@@ -110,7 +110,7 @@ def test_a_beat_waits_for_no_slot_and_renews_it_with_the_next_one():
 @fails_if(without("concurrency.RENEW", (SAME_HELD, "true")))
 def test_an_older_delivery_renews_no_slot_of_its_successor():
     old = started(one, "a")
-    lapse(old.id)
+    expire_leases(old.id)
     release(old.id)
     assert claim_and_pick_up().taken
     before = slot_lease(old.id)
@@ -121,7 +121,7 @@ def test_an_older_delivery_renews_no_slot_of_its_successor():
 @fails_if(without("concurrency.RENEW", ("message.leased_until > statement_timestamp()", "true")))
 def test_a_run_that_lost_its_lease_renews_no_slot():
     delivery = started(one, "a")
-    lapse(delivery.id)
+    expire_leases(delivery.id)
     before = slot_lease(delivery.id)
     assert renew(delivery).superseded == []  # nobody took over yet; it is not confirmed either
     slots_module.renew_leases([delivery])
@@ -154,21 +154,21 @@ ENDINGS = {
 def test_a_superseded_delivery_frees_nothing_and_lets_nobody_in(ending, supersede, guarded, monkeypatch):
     end, statement, older = ENDINGS[ending]
     old = started(alone_and_one, "k", "a")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         waiting = [enqueue(alone_and_one, "k", "a"), enqueue(alone_and_one, "k", "a")]
     if supersede == "presumed dead":
-        silence(old)
+        expire_job_and_slot_leases(old)
         assert lifecycle.presume_dead(10) == 1
         assert list(slots("a")) == waiting[:1]
     else:
-        lapse(old.id)
+        expire_leases(old.id)
         assert release(old.id) == [old.id]
     if supersede == "runs again":
         assert [d.id for d in claim_and_pick_up().taken] == [old.id]
     before = everything()
     if not guarded:
-        monkeypatch.setattr(*placed(statement), changed(statement, *older))
-        monkeypatch.setattr(*placed(statement), changed(statement, *RELEASED))
+        monkeypatch.setattr(*resolve_statement(statement), mutated_statement(statement, *older))
+        monkeypatch.setattr(*resolve_statement(statement), mutated_statement(statement, *RELEASED))
     untouched = not end(old) and everything() == before
     assert untouched is guarded
 
@@ -181,11 +181,11 @@ def test_a_holder_that_beats_at_this_moment_is_not_presumed_dead():
     """Its beat is not committed yet, and what can be seen is silence: locked means live."""
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
-    lapse_slots(delivery.id)
+    expire_slot_leases(delivery.id)
     with sessions(2) as (heart, sweeper):
         heart.open()
         assert heart.do(renew, delivery).superseded == []
-        assert at_once(sweeper, lifecycle.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, lifecycle.presume_dead, 10) == 0
         heart.commit()
         assert sweeper.do(lifecycle.presume_dead, 10) == 0
     assert (state(waiting), slots("a")) == ("parked", {delivery.id: 1})
@@ -197,11 +197,11 @@ def test_a_holder_that_settles_at_this_moment_is_not_presumed_dead():
     """Its lease and its slot's have passed and nobody took over: it may still complete, and is doing it."""
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
-    silence(delivery)
+    expire_job_and_slot_leases(delivery)
     with sessions(2) as (worker, sweeper):
         worker.open()
         assert worker.do(succeed, delivery) == {delivery.id}
-        assert at_once(sweeper, lifecycle.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, lifecycle.presume_dead, 10) == 0
         worker.commit()
         assert sweeper.do(lifecycle.presume_dead, 10) == 0
     assert (state(delivery.id), slots("a")) == ("succeeded", {waiting: 1})
@@ -211,8 +211,8 @@ def no_ending_is_fenced(monkeypatch):
     """without the fences of its statements"""
     for _, name, older in ENDINGS.values():
         for guard in (older, RELEASED):
-            if guard[0] in getattr(*placed(name)).sql:
-                monkeypatch.setattr(*placed(name), changed(name, *guard))
+            if guard[0] in getattr(*resolve_statement(name)).sql:
+                monkeypatch.setattr(*resolve_statement(name), mutated_statement(name, *guard))
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
@@ -222,7 +222,7 @@ def test_a_holder_that_was_presumed_dead_comes_back_and_changes_nothing(ending):
     end = ENDINGS[ending][0]
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
-    silence(delivery)
+    expire_job_and_slot_leases(delivery)
     with sessions(2) as (sweeper, worker):
         sweeper.open()
         assert sweeper.do(lifecycle.presume_dead, 10) == 1
@@ -240,7 +240,7 @@ def test_the_beat_of_a_holder_that_is_being_fenced_out_waits_for_nobody_and_is_t
     with sessions(2) as (person, heart):
         person.open()
         assert person.do(lambda: lifecycle.release("a", even_running=True)) == 1
-        assert at_once(heart, renew, delivery).superseded == []
+        assert run_without_blocking(heart, renew, delivery).superseded == []
         person.commit()
         assert heart.do(renew, delivery).superseded == [delivery]
 
@@ -250,14 +250,14 @@ def test_who_is_presumed_dead_is_fenced_out_before_the_next_is_let_in():
     """Its number is raised by the transaction that frees its slot, so that its supervisor's hand-back comes too late."""
     delivery = started(one, "a")
     enqueue(one, "a")
-    silence(delivery)
+    expire_job_and_slot_leases(delivery)
     assert lifecycle.presume_dead(10) == 1
     assert lifecycle.find(delivery.id).delivery == delivery.delivery + 1
 
 
 def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(monkeypatch):
     delivery = started(one, "a")
-    silence(delivery)
+    expire_job_and_slot_leases(delivery)
     monkeypatch.undo()
     server_started(monkeypatch, "10 seconds")
     assert lifecycle.presume_dead(10) == 0
@@ -265,7 +265,7 @@ def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(mo
     assert renew(delivery).superseded == []
     monkeypatch.undo()
     server_started(monkeypatch, "1 day")
-    lapse_slots(delivery.id)
+    expire_slot_leases(delivery.id)
     assert lifecycle.presume_dead(10) == 0, "it was renewed in that time"
 
 
@@ -273,9 +273,9 @@ def test_the_sweep_presumes_dead_and_lets_in_the_next(monkeypatch):
     """rails/solid_queue#735, janbjorge/pgqueuer#475: a dead holder's slot and its job are both free again."""
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
-    assert GoOn().sweep() == 0
-    silence(delivery)
-    assert GoOn().sweep() == 1
+    assert PromotionSweep().sweep() == 0
+    expire_job_and_slot_leases(delivery)
+    assert PromotionSweep().sweep() == 1
     assert (state(delivery.id), slots("a")) == ("ready", {waiting: 1})
     succeed(*claim_and_pick_up().taken)
     assert slots("a") == {delivery.id: 1}
@@ -300,7 +300,7 @@ def test_one_lapsed_lease_never_becomes_a_chain_of_runs(comes_back_by):
     """
     old = started(one, "a")
     following = [enqueue(one, "a") for _ in range(3)]
-    silence(old)
+    expire_job_and_slot_leases(old)
     assert fenced_in() == []
     assert lifecycle.presume_dead(10) == 1
     picked = claim_and_pick_up()
@@ -327,7 +327,7 @@ def test_a_job_that_is_taken_over_keeps_its_slot_and_runs_once_fenced_in():
     """Its lease lapsed and a look released it; it is claimed again, with the slot it has. The old run is over."""
     old = started(one, "a")
     waiting = enqueue(one, "a")
-    lapse(old.id)
+    expire_leases(old.id)
     release(old.id)
     (new,) = claim_and_pick_up().taken
     assert fenced_in() == [old.id]
@@ -342,10 +342,10 @@ def test_a_job_that_is_taken_over_keeps_its_slot_and_runs_once_fenced_in():
 def test_the_limit_holds_in_the_first_second_after_everything_was_killed():
     """rails/solid_queue#735: all holders died at once, and a worker claims whatever stands in the line."""
     deliveries = [started(two, "a") for _ in range(2)]
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         waiting = [enqueue(two, "a") for _ in range(3)]
     Slot.objects.filter(message_id=deliveries[1].id).update(message_id=-1)  # as if another holder lived
-    lapse(*(d.id for d in deliveries))
+    expire_leases(*(d.id for d in deliveries))
     release(*(d.id for d in deliveries))
     picked = claim_and_pick_up()
     assert [d.id for d in picked.taken] == [deliveries[0].id]
@@ -363,34 +363,34 @@ def test_a_run_that_finishes_while_the_sweep_looks():
     with sessions(2) as (worker, sweeper):
         worker.open()
         worker.do(succeed, delivery)
-        assert at_once(sweeper, GoOn().sweep) == 0
+        assert run_without_blocking(sweeper, PromotionSweep().sweep) == 0
         worker.commit()
-        assert sweeper.do(GoOn().sweep) == 0
+        assert sweeper.do(PromotionSweep().sweep) == 0
     assert (slots("a"), parked()) == ({waiting[0]: 1}, waiting[1:])
 
 
 def it_looks_only_once(monkeypatch):
     """if who held the semaphore does not look again"""
-    monkeypatch.setattr(slots_module, "ROUNDS", 1)
+    monkeypatch.setattr(slots_module, "MAX_ROUNDS", 1)
 
 
 @fails_if(it_looks_only_once)
 def test_a_run_that_finishes_while_somebody_lets_in():
     """The completion finds the semaphore locked and passes over; who held it looks again after its commit."""
     first, second = started(two, "a"), started(two, "a")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         waiting = [enqueue(two, "a") for _ in range(3)]
         succeed(first)
     with sessions() as worker, pytest.MonkeyPatch.context() as patch:
-        real = slots_module._let_in
+        real = slots_module._promote_locked
 
         def meanwhile(*args):
-            patch.setattr(slots_module, "_let_in", real)
+            patch.setattr(slots_module, "_promote_locked", real)
             moved = real(*args)
-            assert at_once(worker, succeed, second) == {second.id}
+            assert run_without_blocking(worker, succeed, second) == {second.id}
             return moved
 
-        patch.setattr(slots_module, "_let_in", meanwhile)
+        patch.setattr(slots_module, "_promote_locked", meanwhile)
         lifecycle.let_in(["a"])
     assert (sorted(slots("a")), parked()) == (waiting[:2], waiting[2:])
 
@@ -426,7 +426,7 @@ def test_the_reaper_waits_for_nobody():
     with sessions(2) as (somebody, reaper):
         somebody.open()
         somebody.sql("SELECT 1 FROM pgbus_semaphore_slots WHERE message_id = %s FOR UPDATE", id)
-        assert at_once(reaper, SlotReaper().reap) == 0
+        assert run_without_blocking(reaper, SlotReaper().reap) == 0
         somebody.commit()
         assert reaper.do(SlotReaper().reap) == 1
     assert slots("a") == {waiting: 1}
@@ -435,8 +435,8 @@ def test_the_reaper_waits_for_nobody():
 def test_a_slot_of_nobody_keeps_nobody_out_for_ever():
     """Only a restore or a hand in psql leaves one; what waits behind it is let in."""
     Slot.objects.create(message_id=2**40, key="a", ordinal=1, duration=900)
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         waiting = enqueue(one, "a")
-    assert GoOn().sweep() == 0
+    assert PromotionSweep().sweep() == 0
     assert SlotReaper().reap() == 1
     assert (state(waiting), slots("a")) == ("ready", {waiting: 1})

@@ -13,7 +13,7 @@ from django.db import transaction
 from django_pgbus.models import EntryException
 from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consuming import leases, retries
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import RetryEntry
 from tests.architecture.plans import explained
 from tests.races.guards import fails_if, without
 from tests.races.test_stream_keys import (  # noqa: F401
@@ -37,12 +37,12 @@ pytestmark = [
 BOTH = pytest.mark.parametrize("transactional", [False, True], ids=["", "transactional"])
 
 
-def claimed(worker: Worker) -> list[Alone]:
+def claimed(worker: Worker) -> list[RetryEntry]:
     return retry_entries.claim(worker.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
 
 
-def handled(worker: Worker, alone: Alone, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
-    return retries.handle_alone(replace(worker.consumer, func=func, **options), alone, around or Around())
+def handled(worker: Worker, alone: RetryEntry, func: Any = takes, around: Around | None = None, **options: Any) -> Any:
+    return retries.handle_retry(replace(worker.consumer, func=func, **options), alone, around or Around())
 
 
 def lapse() -> None:
@@ -217,7 +217,7 @@ def test_what_a_rewind_leaves_of_a_backlog_waits_for_no_lease():
 
 
 @pytest.mark.parametrize("payload", [None, '"a"'], ids=["has waited", "redriven"])
-@pytest.mark.parametrize("name", ["IS_ITS_TURN", "RELEASE_BACKLOG"])
+@pytest.mark.parametrize("name", ["MAY_RUN_NOW", "RELEASE_BACKLOG"])
 def test_a_look_at_the_first_of_a_key_does_not_read_those_behind_it(name, payload):
     one, _ = two_workers("a")
     execute(
@@ -241,7 +241,7 @@ def test_a_person_discards_nothing_of_a_backlog_that_runs():
 
 def test_a_range_that_was_taken_apart_is_no_backlog():
     one, _ = two_workers("aa")
-    leases.take_apart(one.claim(), {1: "a", 2: "a"}, "")
+    leases.split(one.claim(), {1: "a", 2: "a"}, "")
     assert (one.alone(), seen) == ([1], [1])
 
 
@@ -264,7 +264,7 @@ def redrive() -> None:
     assert retry_entries.redrive([EntryException.objects.get(position=1).id]) == 1
 
 
-@fails_if(without("streams.IS_ITS_TURN", ("later.until >= statement_timestamp()", "false")))
+@fails_if(without("streams.MAY_RUN_NOW", ("later.until >= statement_timestamp()", "false")))
 def test_a_redriven_entry_waits_for_one_of_its_key_that_runs():
     one, other = a_dead_letter()
 
@@ -279,7 +279,7 @@ def test_a_redriven_entry_waits_for_one_of_its_key_that_runs():
     assert (other.alone(), seen) == ([1], [2, 1])
 
 
-@fails_if(without("streams.IS_ITS_TURN", ("AND held.key = mine.key", "AND false")))
+@fails_if(without("streams.MAY_RUN_NOW", ("AND held.key = mine.key", "AND false")))
 def test_a_redriven_entry_waits_for_a_range_that_may_be_at_its_key():
     one, other = a_dead_letter()
     one.alone()
@@ -289,7 +289,7 @@ def test_a_redriven_entry_waits_for_a_range_that_may_be_at_its_key():
     assert seen == [2]
 
 
-@fails_if(without("streams.IS_ITS_TURN", "AND redriven_behind IS NULL", "mine.redriven_behind, "))
+@fails_if(without("streams.MAY_RUN_NOW", "AND redriven_behind IS NULL", "mine.redriven_behind, "))
 def test_a_redriven_entry_does_not_wait_for_ranges_that_know_of_it():
     one, other = a_dead_letter()
     one.alone()
@@ -302,7 +302,7 @@ def test_a_redriven_entry_does_not_wait_for_ranges_that_know_of_it():
     assert (other.alone(), seen) == ([1], [2, 1])
 
 
-@fails_if(without("streams.IS_ITS_TURN", ("mine.position = (", "mine.position >= (")))
+@fails_if(without("streams.MAY_RUN_NOW", ("mine.position = (", "mine.position >= (")))
 def test_an_entry_that_was_claimed_across_a_redrive_lets_the_redriven_one_go_first():
     one, other = a_dead_letter()
     with sessions() as claiming:
@@ -310,7 +310,7 @@ def test_an_entry_that_was_claimed_across_a_redrive_lets_the_redriven_one_go_fir
         (second,) = claiming.do(claimed, one)
         redrive()
         (first,) = claimed(other)
-        assert retry_entries.is_its_turn(first), "it cannot see the other claim yet"
+        assert retry_entries.may_run_now(first), "it cannot see the other claim yet"
         claiming.commit()
     assert (handled(one, second), seen) == ("waits", [])
 

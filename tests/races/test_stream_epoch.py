@@ -20,9 +20,9 @@ from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.log_statement import log_table
 from tests.line import COMMITTED
-from tests.races.guards import at_the_same_time, fails_if, without
+from tests.races.guards import combined_mutations, fails_if, without
 from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, append_in_vain, cursor, followed, polls, polls_by_new_workers, take_id
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -32,7 +32,7 @@ REPAIR = "manage.py pgbus_doctor --repair-cursor ledger/totals"
 
 @pytest.fixture(autouse=True)
 def _only_these() -> Iterator[None]:
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
@@ -53,7 +53,7 @@ def another_fence(log: str) -> None:
     execute("UPDATE pgbus_stream_cursors SET fence = fence + 1")
 
 
-whatever_the_epoch = at_the_same_time(
+whatever_the_epoch = combined_mutations(
     without(
         "streams.CLAIM",
         ("AND cursors.epoch = %(system)s::text || '/' || pg_relation_filenode('pgbus_stream_0_position')", ""),
@@ -80,7 +80,7 @@ def test_a_cursor_that_belongs_elsewhere_claims_nothing(happens):
     assert claimer.claim().elsewhere
     assert polls(claimer) == []
     assert cursor()[:2] == (2, 0)
-    assert REPAIR in (groups.why_refused("ledger/totals", row) or "")
+    assert REPAIR in (groups.halt_reason("ledger/totals", row) or "")
 
 
 @pytest.mark.parametrize("happens", [another_cluster, truncated, begun_anew, another_fence])

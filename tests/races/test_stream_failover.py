@@ -9,7 +9,7 @@ from django.db import transaction
 
 from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consuming import leases, routing
-from django_pgbus.streams.consuming.leases import Failure
+from django_pgbus.streams.consuming.leases import EntryFailure
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, without
 from tests.races.test_stream_backlogs import a_backlog, claimed
@@ -125,8 +125,8 @@ def test_a_range_neither_renews_nor_ends_another_with_its_id():
     execute("UPDATE pgbus_stream_leases SET token = gen_random_uuid()")
     before = execute("SELECT * FROM pgbus_stream_leases")
     assert leases.renew(old.holds, 3600.0) == set(old.holds)
-    assert not leases.commit(old.token, [Failure(position=1, attempts=1, delay=0.0)])
-    assert not leases.hand_back(old.token, 1)
+    assert not leases.commit(old.token, [EntryFailure(position=1, attempts=1, delay=0.0)])
+    assert not leases.requeue(old.token, 1)
     assert execute("SELECT * FROM pgbus_stream_leases") == before
 
 
@@ -138,8 +138,8 @@ def test_an_entry_neither_renews_nor_ends_another_with_its_id():
     before = execute("SELECT * FROM pgbus_stream_exceptions ORDER BY id")
     assert leases.renew(old.holds, 3600.0) == set(old.holds)
     assert not any(
-        [retry_entries.begin(old), retry_entries.done(old), retry_entries.hand_back(old), retry_entries.release(old)]
+        [retry_entries.begin(old), retry_entries.done(old), retry_entries.requeue(old), retry_entries.release(old)]
     )
     assert not retry_entries.end_backlog(old, 6, [])
-    assert not retry_entries.give_up(old, exception="", traceback="")
+    assert not retry_entries.dead_letter(old, exception="", traceback="")
     assert execute("SELECT * FROM pgbus_stream_exceptions ORDER BY id") == before

@@ -20,7 +20,7 @@ from django_pgbus.worker.loops.streams import StreamLoop
 from tests.line import COMMITTED
 from tests.races.guards import fails_if
 from tests.sessions import execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import TRIES, append, append_in_vain, cursor, followed, polls, take_id
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -31,7 +31,7 @@ seen: list[int] = []
 @pytest.fixture(autouse=True)
 def _only_these() -> Iterator[None]:
     seen.clear()
-    with nothing_declared():
+    with empty_registries():
         yield
 
 

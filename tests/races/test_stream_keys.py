@@ -14,12 +14,12 @@ from django_pgbus.models import EntryException
 from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, keys, leases, retries
-from django_pgbus.streams.consuming.handling import Handled
+from django_pgbus.streams.consuming.handling import RangeOutcome
 from django_pgbus.streams.consuming.leases import Range
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, waits, without
 from tests.sessions import execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import lapse_ranges
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -33,17 +33,17 @@ HELD_BY_AN_ENTRY = "exception.position < %(first)s::bigint", "false"
 
 @pytest.fixture(autouse=True)
 def _only_these(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setattr(handling, "PATIENCE", 5.0)
+    monkeypatch.setattr(handling, "KEY_WAIT_SECONDS", 5.0)
     seen.clear()
     broken.clear()
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
 @pytest.fixture
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let no range wait for a key."""
-    monkeypatch.setattr(handling, "PATIENCE", -1.0)
+    monkeypatch.setattr(handling, "KEY_WAIT_SECONDS", -1.0)
 
 
 def takes(entry: Any) -> None:
@@ -106,12 +106,12 @@ class Worker:
                 end()
         return held
 
-    def handle(self, held: Range, around: Around | None = None) -> Handled:
+    def handle(self, held: Range, around: Around | None = None) -> RangeOutcome:
         """Handle a range, and commit it or hand back the rest."""
         done = handling.handle(self.consumer, held, around or Around(), handling.keys_of(self.consumer, held.rows))
         if not done.ended:
             if done.upto < held.high:
-                leases.hand_back(held.token, done.upto, done.failures)
+                leases.requeue(held.token, done.upto, done.failures)
             else:
                 leases.commit(held.token, done.failures)
         return done
@@ -120,7 +120,7 @@ class Worker:
         """Handle what is due on its own, and return what that was."""
         found = retry_entries.claim(self.claimer.group, limit=20, token=uuid.uuid4(), lease=30.0)
         for one in found:
-            retries.handle_alone(self.consumer, one, Around())
+            retries.handle_retry(self.consumer, one, Around())
         return [one.position for one in found]
 
 
@@ -196,7 +196,7 @@ def test_what_waits_too_long_waits_on_its_own(impatient):
     assert seen == [4, 1, 2, 3]
 
 
-@fails_if(without("streams.CLAIM_EXCEPTIONS", ("lease.low < exception.position", "false")), holds_no_keys)
+@fails_if(without("streams.CLAIM_RETRY_ENTRIES", ("lease.low < exception.position", "false")), holds_no_keys)
 def test_an_entry_on_its_own_waits_for_an_open_range_below(impatient):
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
@@ -242,7 +242,7 @@ def test_an_entry_that_failed_defers_later_ones_of_its_key_in_the_range_of_anoth
     assert seen == [2, 4, 1, 3]
 
 
-@fails_if(without("streams.CLAIM_EXCEPTIONS", ("earlier.position < exception.position", "false")))
+@fails_if(without("streams.CLAIM_RETRY_ENTRIES", ("earlier.position < exception.position", "false")))
 def test_entries_on_their_own_are_run_in_the_order_of_their_key():
     one, other = two_workers("aaaa")
     broken.add(1)
@@ -253,7 +253,7 @@ def test_entries_on_their_own_are_run_in_the_order_of_their_key():
     assert seen == [1, 2, 3, 4]
 
 
-@fails_if(without("streams.CLAIM_EXCEPTIONS", ("earlier.position < exception.position", "false")))
+@fails_if(without("streams.CLAIM_RETRY_ENTRIES", ("earlier.position < exception.position", "false")))
 def test_an_entry_that_runs_holds_back_later_ones_of_its_key():
     one, other = two_workers("aaaa")
     broken.add(1)
@@ -264,7 +264,7 @@ def test_an_entry_that_runs_holds_back_later_ones_of_its_key():
     execute("UPDATE pgbus_stream_exceptions SET until = statement_timestamp() - interval '1 s' WHERE until IS NOT NULL")
     broken.clear()
     assert other.alone() == [1]
-    assert retries.handle_alone(one.consumer, running[0], Around()) == "lost"
+    assert retries.handle_retry(one.consumer, running[0], Around()) == "lost"
     assert waiting() == {2: ("ready", "a", 0)}
 
 
@@ -284,7 +284,7 @@ def test_the_next_of_a_key_is_its_first_that_is_open_if_that_is_due():
     broken.clear()
     (running,) = next_of(one, "a", "b")
     assert next_of(other, "a") == []
-    retries.handle_alone(one.consumer, running, Around())
+    retries.handle_retry(one.consumer, running, Around())
     execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp() + interval '1 h'")
     assert next_of(other, "a") == []
     execute("UPDATE pgbus_stream_exceptions SET due_at = statement_timestamp()")
@@ -334,7 +334,7 @@ def test_a_range_that_is_taken_apart_keeps_the_order_of_its_keys():
     lapse_ranges()
     again = leases.reclaim(one.claimer.group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4())
     assert again is not None
-    leases.take_apart(again, {1: "a", 2: "a"}, "")
+    leases.split(again, {1: "a", 2: "a"}, "")
     assert not leases.commit(lower.token)
     other.handle(other.claim())
     assert seen == [4]
@@ -344,7 +344,7 @@ def test_a_range_that_is_taken_apart_keeps_the_order_of_its_keys():
 def test_what_is_handed_back_keeps_its_keys():
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
-    leases.hand_back(lower.token, 1)
+    leases.requeue(lower.token, 1)
     assert keys.blocked(other.claimer.group, upper.low, ["a", "b"], first=upper.low + 1).by_range == {"a", "b"}
     rest = leases.reclaim(one.claimer.group, worker=uuid.uuid4(), lease=30.0, token=uuid.uuid4())
     assert (rest.low, rest.high, rest.reclaims) == (1, 2, 0)

@@ -19,7 +19,7 @@ from django_pgbus.testing import consume_stream, deliver_published
 from tests.line import COMMITTED
 from tests.races.guards import fails_if, waits, without
 from tests.sessions import sessions
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared, positions
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append, cursor, lapse_ranges
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -31,7 +31,7 @@ seen: list[Any] = []
 def _only_these() -> Iterator[None]:
     seen.clear()
     runnable.forget()
-    with nothing_declared():
+    with empty_registries():
         yield
     runnable.forget()
 
@@ -71,7 +71,7 @@ def test_routed_entries_run_as_jobs_only_and_as_the_group_is_declared_now(option
     assert all(atomic for _, atomic in seen) or "transactional" not in options
 
 
-@fails_if(without("streams.FORGET_ROUTED", ("min(lease.low)", "NULL::bigint + min(lease.low)")))
+@fails_if(without("streams.PURGE_ROUTED", ("min(lease.low)", "NULL::bigint + min(lease.low)")))
 def test_a_reclaimed_range_skips_routed_entries_after_a_router_has_passed_it():
     consumer = routed_above_a_late_entry()
     claimer = Claimer()
@@ -94,7 +94,7 @@ def test_a_claim_that_waited_for_a_router_skips_what_the_router_sent():
         route(replace(consumer, path="earlier"))  # This stores the observation, so the next router has none to store.
         RoutedEntry.objects.all().delete()
         with transaction.atomic():
-            route(consumer, routing.route_here, router)
+            route(consumer, routing.route_in_transaction, router)
             late.commit()
             claim = other.begin(claimer.claim)
             assert waits(other, claim)

@@ -1,5 +1,5 @@
 """
-A job that kills its worker runs out of attempts, and its neighbours do not (semantics 2.4).
+A job that kills its worker runs out of attempts, and its neighbours do not.
 
 Played by hand: a process claims, starts some, dies, and its supervisor reaps what it held. What a real worker does
 between claim and start stands in tests/worker.
@@ -13,7 +13,7 @@ import pytest
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
 from tests.line import (
@@ -23,11 +23,11 @@ from tests.line import (
     SUSPECTS,
     claim,
     claim_one,
+    expire_leases,
     fail,
     fails_without,
     hand_back,
     holding,
-    lapse,
     put,
     release,
     succeed,
@@ -52,7 +52,7 @@ def held(deliveries, started):
 
 def run_until_dead(killer):
     """Play one life of a process: fill the buffer, run in order, a suspect alone beside a few others, die or finish."""
-    line = Line()
+    line = Claimer()
     suspect = claim(line, 1, [SUSPECTS])
     others = claim(line, 40, [DEFAULT])
     ran = [*suspect, *others]
@@ -82,7 +82,7 @@ def test_one_of_a_hundred_kills_its_process_and_no_innocent_runs_out_of_attempts
             for delivery in gone:
                 lifecycle.give_up(
                     [
-                        lifecycle.GaveUp(
+                        lifecycle.DeadLettered(
                             delivery=delivery, reason="exhausted", error=None, ran_for=0, ended=0, not_run=True
                         )
                     ],
@@ -118,7 +118,7 @@ def test_if_a_suspect_ran_only_its_attempt_counts():
 def test_without_a_supervisor_the_look_judges_in_the_same_way():
     put(3)
     first, *rest = claim()
-    lapse(first.id)
+    expire_leases(first.id)
     heartbeat.renew(holding(*rest), LEASE)
     release(first.id)
     hand_back(*rest)
@@ -128,7 +128,7 @@ def test_without_a_supervisor_the_look_judges_in_the_same_way():
     for neighbour in neighbours:
         neighbour.started = True
     heartbeat.renew(holding(suspect, *neighbours), LEASE)
-    lapse(suspect.id, *(d.id for d in neighbours))
+    expire_leases(suspect.id, *(d.id for d in neighbours))
     assert len(release(suspect.id, *(d.id for d in neighbours))) == 3
     assert attempts() == {first.id: 1, **{d.id: 0 for d in neighbours}}
 
@@ -140,7 +140,7 @@ def test_a_suspect_of_another_process_excuses_nobody():
     (suspect,) = claim(levels=[SUSPECTS], worker=uuid.uuid4())
     second.started = True
     heartbeat.renew(holding(second), LEASE)
-    lapse(suspect.id, second.id)
+    expire_leases(suspect.id, second.id)
     release(suspect.id, second.id)
     assert attempts() == {first.id: 2, second.id: 1}
 
@@ -150,7 +150,7 @@ def test_a_lapsed_run_counts_if_a_beat_had_said_that_it_started():
     started, buffered = claim()
     started.started = True
     heartbeat.renew(holding(started, buffered), LEASE)
-    lapse(started.id, buffered.id)
+    expire_leases(started.id, buffered.id)
     release(started.id, buffered.id)
     assert attempts() == {started.id: 1, buffered.id: 0}
     entry = Message.objects.get(id=started.id).errors[0]

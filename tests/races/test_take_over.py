@@ -16,18 +16,18 @@ from django_pgbus.concurrency import slots as slots_module
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import GoOn
+from django_pgbus.tasks.sweeps import PromotionSweep
 from tests.constrained import (
     alone,
     alone_and_one,
     alone_or_none,
     claim_and_pick_up,
     enqueue,
+    expire_job_and_slot_leases,
     keys,
     one,
     parked,
     run,
-    silence,
     slots,
     unique,
 )
@@ -35,27 +35,27 @@ from tests.line import (
     COMMITTED,
     LEASE,
     SAME_OUTCOME,
-    changed,
     claim,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
     holding,
-    lapse,
-    placed,
+    mutated_statement,
     release,
+    resolve_statement,
     server_started,
     snooze,
     state,
     succeed,
 )
 from tests.races.guards import (
-    as_if_it_died_before_it_looked,
-    at_once,
-    at_the_same_time,
+    combined_mutations,
     fails_if,
-    patient,  # noqa: F401  (a fixture for all tests here)
+    long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
+    run_without_blocking,
+    skipping_promotion_check,
     started,
     waits,
     without,
@@ -89,7 +89,7 @@ def silent_holder_and_next():
     old = started(alone, "a")
     enqueue(alone, "a")
     new = claim_one()
-    lapse(old.id)
+    expire_leases(old.id)
     return old, new
 
 
@@ -100,8 +100,8 @@ def no_ending_is_fenced(monkeypatch):
     """without the fences of its statements"""
     for _, name, older in ENDINGS.values():
         for guard in (older, RELEASED):
-            if guard[0] in getattr(*placed(name)).sql:
-                monkeypatch.setattr(*placed(name), changed(name, *guard))
+            if guard[0] in getattr(*resolve_statement(name)).sql:
+                monkeypatch.setattr(*resolve_statement(name), mutated_statement(name, *guard))
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
@@ -138,7 +138,7 @@ def test_a_holder_that_ends_first_has_ended_and_the_next_has_the_key(ending):
 
 @fails_if(
     without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"),
-    without("uniqueness.TAKE_AWAY", ("message.leased_until IS NOT NULL", "false")),
+    without("uniqueness.REVOKE", ("message.leased_until IS NOT NULL", "false")),
 )
 def test_a_holder_whose_message_is_locked_is_alive():
     """Somebody is about to settle or to renew it; what can be seen of its lease is old. Who wants the key parks."""
@@ -146,7 +146,7 @@ def test_a_holder_whose_message_is_locked_is_alive():
     with sessions(2) as (worker, taker):
         worker.open()
         worker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", old.id)
-        assert at_once(taker, lifecycle.pick_up, [new]).parked == [new]
+        assert run_without_blocking(taker, lifecycle.pick_up, [new]).parked == [new]
         assert keys() == {"a": old.id}
         assert worker.do(succeed, old) == {old.id}
         worker.commit()
@@ -177,16 +177,16 @@ def test_the_beat_of_the_process_waits_for_no_take_over():
         )
         taker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", old.id)
         before = Message.objects.get(id=other.id).leased_until
-        assert at_once(heart, heartbeat.renew, old_and_other, LEASE).superseded == []
+        assert run_without_blocking(heart, heartbeat.renew, old_and_other, LEASE).superseded == []
         assert Message.objects.get(id=other.id).leased_until > before
         taker.roll_back()
     assert new
 
 
 @fails_if(
-    at_the_same_time(
-        without("uniqueness.SILENT", ("message.leased_until >= statement_timestamp()", "false")),
-        without("uniqueness.TAKE_AWAY", ("message.leased_until IS NOT NULL", "false")),
+    combined_mutations(
+        without("uniqueness.FIND_EXPIRED", ("message.leased_until >= statement_timestamp()", "false")),
+        without("uniqueness.REVOKE", ("message.leased_until IS NOT NULL", "false")),
     ),
 )
 def test_a_holder_that_beats_keeps_its_key():
@@ -197,7 +197,7 @@ def test_a_holder_that_beats_keeps_its_key():
         assert heart.do(renew, holder).superseded == []
         new = claim_one()
         # The test of silence says no, and the row of the key is the holder's; nobody waits for the beat.
-        picked = at_once(taker, lifecycle.pick_up, [new])
+        picked = run_without_blocking(taker, lifecycle.pick_up, [new])
         heart.commit()
     assert [d.id for d in picked.parked] == [second]
     assert keys() == {"a": holder.id}
@@ -242,7 +242,7 @@ def test_a_holder_that_is_under_no_lease_of_its_delivery_holds_nothing(gone):
     old = started(alone, "a")
     enqueue(alone, "a")
     new = claim_one()
-    lapse(old.id)
+    expire_leases(old.id)
     release(old.id)
     if gone != "released by a look":
         again = claim_one()
@@ -255,10 +255,10 @@ def test_a_holder_that_is_under_no_lease_of_its_delivery_holds_nothing(gone):
 
 @pytest.mark.parametrize("how", ["lapsed", "released"])
 @fails_if(
-    at_the_same_time(
-        without("uniqueness.SILENT", "AND held.strategy = 'while_executing'"),
+    combined_mutations(
+        without("uniqueness.FIND_EXPIRED", "AND held.strategy = 'while_executing'"),
         without(
-            "uniqueness.TAKE_AWAY",
+            "uniqueness.REVOKE",
             "AND held.delivery IS NOT DISTINCT FROM silent.delivery",
             "AND held.strategy = 'while_executing'",
         ),
@@ -269,7 +269,7 @@ def test_a_key_that_is_held_until_executed_is_never_taken_over(how):
     enqueue(alone, "a")
     new = claim_one()
     UniquenessKey.objects.update(created_at=timezone.now() - timedelta(hours=1))
-    lapse(held.id)
+    expire_leases(held.id)
     if how == "released":
         release(held.id)
     assert lifecycle.pick_up([new]).parked == [new]
@@ -324,7 +324,7 @@ def test_a_task_that_drops_is_dropped_by_a_live_holder_only():
     old = started(alone_or_none, "a")
     enqueue(alone_or_none, "a")
     new = claim_one()
-    lapse(old.id)
+    expire_leases(old.id)
     assert lifecycle.pick_up([new]).taken == [new]
     assert lifecycle.pick_up(claim()).taken == []
     assert state(old.id) == "discarded"
@@ -361,7 +361,7 @@ def test_crossed_waits_hold_nobody_up():
 
     The first takes neither, so the second goes, though the first's pick-up is not committed yet.
     """
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         first, second = enqueue(alone_and_one, "k", "s"), enqueue(alone_and_one, "k", "s")
         lifecycle.let_in(["s"])
         first_delivery = claim_one()
@@ -372,7 +372,7 @@ def test_crossed_waits_hold_nobody_up():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(lifecycle.pick_up, [first_delivery]).parked == [first_delivery]
-        assert at_once(bob, lifecycle.pick_up, [second_delivery]).taken == [second_delivery]
+        assert run_without_blocking(bob, lifecycle.pick_up, [second_delivery]).taken == [second_delivery]
         ann.commit()
     assert (keys(), slots()) == ({"k": second}, {second: 1})
     row = BlockedExecution.objects.get()
@@ -403,7 +403,7 @@ def test_a_waiter_that_finds_no_slot_waits_for_that_and_the_next_has_the_key():
     holder = started(alone_and_one, "k", "x")
     blocked_by = started(one, "s")
     Slot.objects.filter(message_id=blocked_by.id).update(key="s")
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         ids = []
         for limit in ("s2", "t"):
             ids.append(enqueue(alone_and_one, "k", limit))
@@ -416,7 +416,7 @@ def test_a_waiter_that_finds_no_slot_waits_for_that_and_the_next_has_the_key():
     row = BlockedExecution.objects.get()
     assert (row.waits_for, row.key) == ("semaphore", "s2")
     succeed(blocked_by)
-    assert GoOn().sweep() in (0, 1)
+    assert PromotionSweep().sweep() in (0, 1)
     assert slots("t") == {second: 1}
 
 
@@ -429,10 +429,10 @@ def test_the_sweep_lets_in_who_waits_behind_a_silent_holder(released):
     waiting = enqueue(alone, "a")
     claim_and_pick_up()
     assert parked() == [waiting]
-    silence(old)
+    expire_job_and_slot_leases(old)
     if released:
         release(old.id)
-    GoOn().sweep()
+    PromotionSweep().sweep()
     assert state(waiting) == "ready"
     assert succeed(old) == set()
     assert keys() == {"a": waiting}
@@ -442,17 +442,17 @@ def test_a_holder_that_beats_is_left_alone_by_the_sweep():
     holder = started(alone, "a")
     waiting = enqueue(alone, "a")
     claim_and_pick_up()
-    assert GoOn().sweep() == 0
+    assert PromotionSweep().sweep() == 0
     assert (state(waiting), keys()) == ("parked", {"a": holder.id})
     assert succeed(holder) == {holder.id}
 
 
 def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.PATIENCE", "1ms")
+    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "1ms")
     holders = [started(alone, key) for key in "ab"]
     stays, goes = enqueue(alone, "a"), enqueue(alone, "b")
     claim_and_pick_up()
-    with as_if_it_died_before_it_looked():
+    with skipping_promotion_check():
         succeed(*holders)
     with sessions(2) as (caller, worker):
         caller.open()
@@ -460,5 +460,5 @@ def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(mo
         assert worker.do(lifecycle.let_in, (), ["a", "b"]) == 1
         assert (parked(), keys()) == ([stays], {"b": goes})
         caller.roll_back()
-    assert GoOn().sweep() == 1
+    assert PromotionSweep().sweep() == 1
     assert keys() == {"a": stays, "b": goes}

@@ -1,4 +1,4 @@
-"""The effects of a transactional task happen exactly once, or not at all (semantics 7.1)."""
+"""The effects of a transactional task happen exactly once, or not at all."""
 
 from __future__ import annotations
 
@@ -11,13 +11,25 @@ from django_pgbus import signals
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution.executor import Done, Executor, Superseded
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.tasks.lifecycle import GaveUp, PutOff
+from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
 from tests.events.test_publishing import heard
-from tests.line import COMMITTED, LEASE, claim_one, fail, hand_back, holding, lapse, leased_for, release, state, succeed
+from tests.line import (
+    COMMITTED,
+    LEASE,
+    claim_one,
+    expire_leases,
+    fail,
+    hand_back,
+    holding,
+    leased_for,
+    release,
+    state,
+    succeed,
+)
 from tests.races import effects
-from tests.sessions import PATIENCE, execute, sessions, strict_session
+from tests.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -39,7 +51,7 @@ def values():
 
 def run(delivery):
     """Run a delivery as a worker's thread would, and return its outcome."""
-    return Executor(worker="w", watch=Watch()).prepare(delivery).sync()
+    return Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
 
 
 @pytest.fixture
@@ -57,7 +69,7 @@ def test_effect_and_settlement_are_one_transaction(job):
             assert outside.do(state, id) == "running"
 
         effects.on_call.append(look)
-        assert type(run(delivery)) is Done
+        assert type(run(delivery)) is Committed
     assert values() == [7]
     assert (state(id), Archived.objects.get().result) == ("succeeded", "7")
 
@@ -68,20 +80,20 @@ def test_a_superseded_run_takes_its_effect_back(job, successor):
     with sessions() as others:
 
         def supersede(call):
-            others.do(lapse, id)
+            others.do(expire_leases, id)
             assert others.do(release, id) == [id]
             if successor != "is waiting":
                 new = others.do(claim_one)
                 if successor == "is done":
                     effects.on_call.clear()
-                    assert type(others.do(run, new)) is Done
+                    assert type(others.do(run, new)) is Committed
 
         effects.on_call.append(supersede)
         assert type(run(delivery)) is Superseded
     assert values() == ([7] if successor == "is done" else [])
     if successor == "is waiting":
         effects.on_call.clear()
-        assert type(run(claim_one())) is Done
+        assert type(run(claim_one())) is Committed
         assert values() == [7]
 
 
@@ -99,14 +111,14 @@ def test_without_it_the_effect_of_a_superseded_run_stays():
 def test_a_run_that_lost_the_race_to_the_row_takes_its_effect_back(job):
     """The look releases it while its transaction waits for the row, at the very end."""
     id, delivery = job
-    lapse(id)
+    expire_leases(id)
     with sessions(2) as (look, worker):
         look.open()
         assert look.do(release, id) == [id]
         outcome = worker.begin(run, delivery)
         worker.wait_until_blocked()
         look.commit()
-        assert type(outcome.result(PATIENCE)) is Superseded
+        assert type(outcome.result(TIMEOUT_SECONDS)) is Superseded
     assert values() == []
 
 
@@ -117,7 +129,7 @@ def test_a_failed_run_takes_its_effect_back(job):
         raise ValueError("no")
 
     effects.on_call.append(fail_once)
-    assert type(run(delivery)) is PutOff
+    assert type(run(delivery)) is Rescheduled
     assert values() == []
     assert state(id) == "running", "the completer writes the failure, after the rollback"
 
@@ -134,7 +146,7 @@ def raises(code, times):
 def test_a_conflict_runs_again_and_costs_no_attempt(job, code):
     id, delivery = job
     effects.on_call.append(raises(code, times=2))
-    assert type(run(delivery)) is Done
+    assert type(run(delivery)) is Committed
     assert (effects.calls, values()) == ([7, 7, 7], [7])
     assert Archived.objects.get(id=id).attempts == 1
 
@@ -142,7 +154,7 @@ def test_a_conflict_runs_again_and_costs_no_attempt(job, code):
 def test_after_a_conflict_it_gets_its_arguments_as_they_were_enqueued():
     effects.empties.enqueue([1, 2, 3])
     effects.on_call.append(raises("40P01", times=1))
-    assert type(run(claim_one())) is Done
+    assert type(run(claim_one())) is Committed
     assert values() == [1, 2, 3]
 
 
@@ -151,14 +163,14 @@ def test_a_hook_that_fails_after_the_commit_changes_nothing(job, hook):
     id, delivery = job
     effects.on_call.append(lambda call: transaction.on_commit(hook))
     said, _kept = heard(signals.loop_failed)
-    assert type(run(delivery)) is Done
+    assert type(run(delivery)) is Committed
     assert (effects.calls, values(), state(id)) == ([7], [7], "succeeded")
     assert [one["part"] for one in said] == ["on_commit() of tests.races.effects.effect"]
 
 
 def test_a_hook_that_outlasts_the_hard_limit_is_stuck():
     effects.effect_in_time.enqueue(7)
-    delivery, watch, stuck = claim_one(), Watch(), []
+    delivery, watch, stuck = claim_one(), TimeoutWatch(), []
     effects.on_call.append(lambda call: transaction.on_commit(lambda: stuck.extend(watch.interrupt(float("inf")))))
     Executor(worker="w", watch=watch).prepare(delivery).sync()
     assert (stuck, watch.interrupt(float("inf"))) == ([delivery], [])
@@ -167,7 +179,7 @@ def test_a_hook_that_outlasts_the_hard_limit_is_stuck():
 def test_a_function_that_leaves_a_block_open_has_failed(job):
     effects.on_call.append(lambda call: transaction.atomic().__enter__())
     outcome = run(job[1])
-    assert type(outcome) is PutOff
+    assert type(outcome) is Rescheduled
     assert "left a transaction open" in outcome.error
     assert (connection.in_atomic_block, values()) == (False, [])
 
@@ -175,7 +187,7 @@ def test_a_function_that_leaves_a_block_open_has_failed(job):
 def test_a_conflict_that_does_not_end_is_a_failed_attempt(job):
     effects.on_call.append(raises("40001", times=99))
     outcome = run(job[1])
-    assert type(outcome) is PutOff
+    assert type(outcome) is Rescheduled
     assert "conflict" in outcome.error
     assert (len(effects.calls), values()) == (3, [])
 
@@ -194,11 +206,11 @@ def test_a_real_deadlock_runs_again(job):
                 execute(lock, [100])
                 waits = other.begin(execute, lock, [100])
                 other.wait_until_blocked()
-                effects.on_call.append(lambda call: call > 1 and (waits.result(PATIENCE), other.roll_back()))
+                effects.on_call.append(lambda call: call > 1 and (waits.result(TIMEOUT_SECONDS), other.roll_back()))
                 execute(lock, [200])
 
         effects.on_call.append(cross)
-        assert type(worker.do(run, delivery)) is Done
+        assert type(worker.do(run, delivery)) is Committed
     assert (len(effects.calls), values()) == (2, [7, 100, 200])
 
 
@@ -226,7 +238,7 @@ def test_after_a_lost_reply_it_is_looked_up_and_not_run_again(job, lose):
     id, delivery = job
     with sessions() as worker:
         lose(took_effect=True)
-        assert type(worker.do(run, delivery)) is Done
+        assert type(worker.do(run, delivery)) is Committed
     assert (effects.calls, values(), state(id)) == ([7], [7], "succeeded")
 
 
@@ -235,7 +247,7 @@ def test_a_commit_that_never_happened_is_a_failed_attempt_and_not_a_blind_repeti
     with sessions() as worker:
         lose(took_effect=False)
         outcome = worker.do(run, delivery)
-    assert type(outcome) is PutOff
+    assert type(outcome) is Rescheduled
     assert (effects.calls, values(), state(id)) == ([7], [], "running")
 
 
@@ -249,7 +261,7 @@ def test_a_failure_written_while_the_commit_is_still_on_its_way_changes_nothing(
         failure = completer.begin(fail, delivery)
         completer.wait_until_blocked()
         lost.commit()
-        assert failure.result(PATIENCE) == {}
+        assert failure.result(TIMEOUT_SECONDS) == {}
     assert state(id) == "succeeded"
 
 
@@ -264,14 +276,14 @@ def test_its_lease_is_renewed_while_it_runs(job):
             assert heart.do(leased_for, id) > LEASE - 5
 
         effects.on_call.append(beat)
-        assert type(run(delivery)) is Done
+        assert type(run(delivery)) is Committed
 
 
 def test_under_a_stricter_level_a_beat_in_between_is_a_conflict(job):
     """Its snapshot is older than the renewed row; so a run longer than a beat cannot be settled at such a level."""
     _, delivery = job
     levels = []
-    with sessions() as heart, strict_session() as worker:
+    with sessions() as heart, repeatable_read_session() as worker:
 
         def beat(call):
             levels.append(execute("SHOW transaction_isolation")[0][0])
@@ -279,13 +291,13 @@ def test_under_a_stricter_level_a_beat_in_between_is_a_conflict(job):
                 heart.do(heartbeat.renew, holding(delivery), LEASE)
 
         effects.on_call.append(beat)
-        assert type(worker.do(run, delivery)) is Done
+        assert type(worker.do(run, delivery)) is Committed
     assert (levels, values()) == (["repeatable read"] * 2, [7])
 
 
 def test_a_function_that_marks_its_transaction_for_rollback_has_failed(job):
     effects.on_call.append(lambda call: transaction.set_rollback(True))
-    assert type(run(job[1])) is PutOff
+    assert type(run(job[1])) is Rescheduled
     assert values() == []
     assert not connection.in_atomic_block
 
@@ -294,5 +306,5 @@ def test_the_last_attempt_ends_as_a_dead_letter_without_effect(job):
     _, delivery = job
     delivery.attempts = 3
     effects.on_call.append(lambda call: 1 / 0)
-    assert type(run(delivery)) is GaveUp
+    assert type(run(delivery)) is DeadLettered
     assert values() == []

@@ -9,10 +9,10 @@ from django.db import connections
 
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import sql
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, DEFAULT, LEASE, Level, changed, claim, claim_one, put, succeed
-from tests.sessions import PATIENCE, execute, sessions
+from tests.line import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, mutated_statement, put, succeed
+from tests.sessions import TIMEOUT_SECONDS, execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -60,7 +60,7 @@ def test_a_claim_locks_only_what_it_returns():
 def test_a_message_claimed_between_snapshot_and_lock_is_passed_over(monkeypatch):
     """The second claim chose its rows before the first one's were marked; under the lock it sees what they are now."""
     lock = 8015
-    slow = changed(
+    slow = mutated_statement(
         "CLAIM",
         "AND candidate.leased_until IS NULL",
         f"AND candidate.leased_until IS NULL AND pg_advisory_xact_lock_shared({lock}) IS NOT NULL",
@@ -74,7 +74,7 @@ def test_a_message_claimed_between_snapshot_and_lock_is_passed_over(monkeypatch)
         late = two.begin(claim, limit=4)  # its snapshot is from before the commit
         two.wait_until_blocked()
         one.commit()
-        second = late.result(PATIENCE)
+        second = late.result(TIMEOUT_SECONDS)
     assert [d.id for d in first] == ids[:2]
     assert [d.id for d in second] == ids[2:]
     assert {d.delivery for d in [*first, *second]} == {1}
@@ -92,14 +92,14 @@ def test_workers_that_race_run_everything_once():
             connections.close_all()
 
     def consume():
-        line, idle = Line(), 0
+        line, idle = Claimer(), 0
         try:
             while idle < 50:
                 claimed = claim(line, 7)
                 idle = 0 if claimed else idle + 1
                 done.extend(succeed(*claimed))
                 if not claimed:
-                    line.look_soon()
+                    line.rescan_soon()
                     line.poll([DEFAULT], ["default"], LEASE)
         finally:
             connections.close_all()

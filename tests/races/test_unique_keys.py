@@ -18,7 +18,7 @@ from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.tasks.lifecycle import admission, enqueueing
-from django_pgbus.tasks.outcomes import PutOff
+from django_pgbus.tasks.outcomes import Rescheduled
 from django_pgbus.uniqueness import keys as unique_keys
 from django_pgbus.uniqueness import sweeps
 from django_pgbus.uniqueness.keys import discard_lock
@@ -35,13 +35,13 @@ from tests.constrained import (
     unique_within,
 )
 from tests.line import COMMITTED, give_up, hand_back, state, succeed
-from tests.races.guards import at_once, came_to, fails_if, started, waits, without
+from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
-from tests.sessions import PATIENCE, sessions
+from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-LETS_ALL_IN = "tasks.ENTER", ("OR taken.message_id IS NOT NULL", "OR true")
+LETS_ALL_IN = "tasks.ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
 
 
 # --- enqueue against enqueue and settlement -----------------------------------------------------------
@@ -58,15 +58,15 @@ def test_an_enqueue_waits_for_the_transaction_that_holds_its_key_and_wins_or_is_
         assert waits(bob, begun)
         if end == "commits":
             ann.commit()
-            assert came_to(begun) is JobNotUnique
+            assert outcome_of(begun) is JobNotUnique
             assert keys()["a"] == first
         else:
             ann.roll_back()
-            second = came_to(begun)
+            second = outcome_of(begun)
             assert keys()["a"] == second
     assert Message.objects.count() == len(keys()) == 2
     with sessions() as carl:
-        assert came_to(carl.begin(enqueue, unique, "a")) is JobNotUnique
+        assert outcome_of(carl.begin(enqueue, unique, "a")) is JobNotUnique
 
 
 def test_who_waited_and_drops_returns_the_result_of_the_winner():
@@ -98,8 +98,8 @@ def test_a_settlement_waits_for_no_enqueue_that_is_refused():
     delivery = started(unique, "a")
     with sessions(2) as (caller, worker):
         caller.open()
-        assert came_to(caller.begin(enqueue, unique, "a")) is JobNotUnique
-        assert at_once(worker, succeed, delivery) == {delivery.id}
+        assert outcome_of(caller.begin(enqueue, unique, "a")) is JobNotUnique
+        assert run_without_blocking(worker, succeed, delivery) == {delivery.id}
         caller.commit()
     assert keys() == {}
 
@@ -159,7 +159,7 @@ def bulk(letters, task=unique):
     return [letter for letter, outcome in zip(letters, outcomes, strict=True) if not isinstance(outcome, Exception)]
 
 
-@fails_if(without("tasks.ENTER", ("ORDER BY unique_key, nth", "ORDER BY nth")))
+@fails_if(without("tasks.ADMIT", ("ORDER BY unique_key, nth", "ORDER BY nth")))
 def test_two_bulks_with_keys_in_opposite_order_do_not_deadlock():
     """Each takes its keys in ascending order, whatever the order of its rows; the key in the middle holds both up."""
     with sessions(3) as (between, ann, bob):
@@ -170,7 +170,7 @@ def test_two_bulks_with_keys_in_opposite_order_do_not_deadlock():
         second = bob.begin(bulk, "zma")
         bob.wait_until_blocked()
         between.roll_back()
-        outcomes = [came_to(first), came_to(second)]
+        outcomes = [outcome_of(first), outcome_of(second)]
         assert all(isinstance(outcome, list) for outcome in outcomes), "a deadlock"
     assert sorted(letter for outcome in outcomes for letter in outcome) == ["a", "m", "z"]
 
@@ -202,9 +202,9 @@ def test_two_bulks_inside_transactions_do_not_deadlock_however_many_rows_they_ha
         bob.wait_until_blocked()
         between.roll_back()
         whose = {first: ann, second: bob}
-        for call in as_completed(whose, PATIENCE):
-            (whose[call].commit if isinstance(came_to(call), list) else whose[call].roll_back)()
-        assert [came_to(first), came_to(second)] == [list("amyz"), []]
+        for call in as_completed(whose, TIMEOUT_SECONDS):
+            (whose[call].commit if isinstance(outcome_of(call), list) else whose[call].roll_back)()
+        assert [outcome_of(first), outcome_of(second)] == [list("amyz"), []]
 
 
 def within(*pairs):
@@ -236,10 +236,10 @@ def test_two_bulks_that_pass_a_slot_on_do_not_deadlock():
     enqueue(unique, "held")
     both = threading.Barrier(2)
     with sessions(2) as (ann, bob), pytest.MonkeyPatch.context() as patch:
-        after_the_first_try(patch, lambda: both.wait(PATIENCE), calls=2)
+        after_the_first_try(patch, lambda: both.wait(TIMEOUT_SECONDS), calls=2)
         first = ann.begin(within, ("held", "1"), ("a", "1"), ("b", "2"))
         second = bob.begin(within, ("held", "3"), ("b", "3"), ("a", "4"))
-        outcomes = [came_to(first), came_to(second)]
+        outcomes = [outcome_of(first), outcome_of(second)]
     assert OperationalError not in outcomes, "a deadlock"
     assert sorted(one for outcome in outcomes for one in outcome if isinstance(one, str)) == ["a", "b"]
 
@@ -258,9 +258,9 @@ def test_a_bulk_whose_holder_vanishes_does_not_deadlock_with_the_next():
 
         after_the_first_try(patch, meanwhile)
         ann.open()
-        first = came_to(ann.begin(bulk, "ab"))
+        first = outcome_of(ann.begin(bulk, "ab"))
         (ann.commit if isinstance(first, list) else ann.roll_back)()
-        assert (first, came_to(begun[0])) == ([], ["a", "b"])
+        assert (first, outcome_of(begun[0])) == ([], ["a", "b"])
 
 
 def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
@@ -309,7 +309,7 @@ def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
     monkeypatch.setattr(enqueueing, "MAX_ROWS_PER_INSERT", 2)
-    real, calls = tasks_sql.ENTER, []
+    real, calls = tasks_sql.ADMIT, []
 
     class FailsLater:
         def rows(self, **params):
@@ -318,7 +318,7 @@ def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch
                 raise RuntimeError("no")
             return real.rows(**params)
 
-    monkeypatch.setattr(tasks_sql, "ENTER", FailsLater())
+    monkeypatch.setattr(tasks_sql, "ADMIT", FailsLater())
     with pytest.raises(RuntimeError):
         bulk("abcd")
     assert (keys(), Message.objects.count()) == ({}, 0)
@@ -384,7 +384,7 @@ def test_the_reaper_waits_for_nobody():
     with sessions(2) as (person, reaper):
         person.open()
         assert person.do(discard_lock, "a", id)
-        assert at_once(reaper, sweeps.reap, ["a"]) == []
+        assert run_without_blocking(reaper, sweeps.reap, ["a"]) == []
         person.roll_back()
         assert reaper.do(sweeps.reap, ["a"]) == ["a"]
     assert keys() == {}
@@ -422,7 +422,7 @@ def test_what_was_settled_is_freed_once_though_the_reply_to_its_commit_was_lost(
     waiting = enqueue(alone_and_one, "k", "s")
     third = enqueue(alone_and_one, "k", "s")
     made = (
-        PutOff(delivery=delivery, delay=60, reason="snoozed", error=None, ran_for=0.1, ended=0.0)
+        Rescheduled(delivery=delivery, delay=60, reason="snoozed", error=None, ran_for=0.1, ended=0.0)
         if outcome == "snooze"
         else outcome(delivery, 60)
         if outcome is retry

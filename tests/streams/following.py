@@ -14,7 +14,7 @@ from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consumers import Consumer, consume, consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import Fence, check_session
-from django_pgbus.streams.consuming.leases import Claim, GroupId, Range
+from django_pgbus.streams.consuming.leases import GroupId, Range, RangeClaim
 from django_pgbus.streams.stream import streams
 from tests.sessions import execute
 
@@ -22,7 +22,7 @@ LEASE = 30.0
 
 
 @contextmanager
-def nothing_declared() -> Iterator[None]:
+def empty_registries() -> Iterator[None]:
     """Use empty stream and consumer registries inside the block, and restore them afterwards."""
     before = dict(consumers), dict(streams)
     consumers.clear()
@@ -38,14 +38,14 @@ def nothing_declared() -> Iterator[None]:
 def a_stream(name: str = "ledger", entries: int = 0, **options: Any) -> Stream:
     """Create a stream with `entries` entries, whose payloads are {"n": 1}, {"n": 2} and so on."""
     stream = Stream(name, **options)
-    _drop_what_flush_has_made(name, options.get("partition_size"))
+    _drop_recreated_stream(name, options.get("partition_size"))
     stream.ensure()
     if entries:
         stream.append_many([{"n": n + 1} for n in range(entries)])
     return stream
 
 
-def _drop_what_flush_has_made(name: str, size: int | None) -> None:
+def _drop_recreated_stream(name: str, size: int | None) -> None:
     """Drop a stream of this name that `flush` recreated because another test module declares it."""
     for id, made in StreamLog.objects.filter(name=name, groups=None).values_list("id", "partition_size"):
         if made != (size or logs.PARTITION_SIZE) or not Stream(name).head():
@@ -84,10 +84,10 @@ class Claimer:
         self.fence.settled = max(self.fence.settled, row.settled_head)
         self.fence.prove(row.xmin, (row.pending_head, row.pending_xid))
         self.claimed = row.claimed
-        leases.may_pass(self.group, self.fence)
+        leases.may_pass_gaps(self.group, self.fence)
         return row
 
-    def claim(self, token: uuid.UUID | None = None) -> Claim:
+    def claim(self, token: uuid.UUID | None = None) -> RangeClaim:
         """Claim a range without probing first."""
         found = leases.claim(
             self.group,
@@ -107,14 +107,14 @@ class Claimer:
 
     def poll(self) -> list[int]:
         """Probe, claim and return the claimed positions. The previous range is marked as handled."""
-        let_others_end()
+        wait_for_other_transactions()
         self.look()
         held = self.claim().range
         self.done = held and held.token
         return positions(held)
 
 
-def let_others_end() -> None:
+def wait_for_other_transactions() -> None:
     """
     Wait for other tests' transactions on this server, because they delay the proof that a gap is permanent.
 

@@ -19,7 +19,7 @@ def declared(db: None) -> Iterator[dict[str, stream.Declared]]:
     before = dict(stream.streams)
     stream.streams.clear()
     StreamLog.objects.all().delete()
-    logs.drop_left_behind()
+    logs.drop_orphaned_tables()
     yield stream.streams
     stream.streams.clear()
     stream.streams.update(before)

@@ -13,7 +13,7 @@ from django_pgbus import Stream
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import streams
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.loops.group_runner import GroupRunner
 from django_pgbus.worker.loops.streams import StreamLoop
 from tests.running import a_plan
@@ -148,7 +148,7 @@ def followed(consumer: Consumer, **plan: Any) -> Iterator[Followed]:
             plan=a_plan(poll=60.0, **plan),
             worker=uuid.uuid4(),
             consumers=[consumer],
-            watch=Watch(),
+            watch=TimeoutWatch(),
             on_deadline_set=lambda: None,
             on_progress=lambda: None,
             on_lease_lost=lambda: None,

@@ -12,12 +12,12 @@ from django_pgbus import InvalidStream, Stream, consume, task
 from django_pgbus.exceptions import InvalidHandler
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.stream import streams
-from tests.streams.following import nothing_declared
+from tests.streams.following import empty_registries
 
 
 @pytest.fixture(autouse=True)
 def _nothing_declared():
-    with nothing_declared():
+    with empty_registries():
         yield
 
 

@@ -22,12 +22,12 @@ from django_pgbus import Stream
 from django_pgbus.streams import groups, partitions, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases, routing
-from django_pgbus.streams.consuming.leases import Failure, Range
+from django_pgbus.streams.consuming.leases import EntryFailure, Range
 from django_pgbus.streams.log_statement import log_table
 from tests.line import COMMITTED
 from tests.races.guards import waits
 from tests.sessions import Session, execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, let_others_end, nothing_declared, positions
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions, wait_for_other_transactions
 from tests.streams.producing import append, lapse_ranges, take_id
 from tests.tiers import examples
 
@@ -276,7 +276,7 @@ class Machine(RuleBasedStateMachine):
         low, high = lease or (held.low, held.high)
         upto = low + after % (high - low)
         failed = [position for position in self.some_of(fails, held, lease) if position <= upto]
-        ok = leases.hand_back(held.token, upto, [_failure(position) for position in failed])
+        ok = leases.requeue(held.token, upto, [_failure(position) for position in failed])
         assert ok == (lease is not None)
         self.is_done(None if lease is None else (low, upto), failed)
 
@@ -308,10 +308,12 @@ class Machine(RuleBasedStateMachine):
                 "SELECT count(*) FROM pgbus_stream_exceptions WHERE id = %s AND token = %s", [one.id, one.token]
             )
             if how == "put off":
-                ended = retry_entries.put_off(one, 0.0, exception="", traceback="")
+                ended = retry_entries.reschedule(one, 0.0, exception="", traceback="")
             else:
                 ended = (
-                    retry_entries.done(one) if how == "done" else retry_entries.give_up(one, exception="", traceback="")
+                    retry_entries.done(one)
+                    if how == "done"
+                    else retry_entries.dead_letter(one, exception="", traceback="")
                 )
             assert ended == bool(mine)
             if mine and how != "put off":
@@ -413,7 +415,7 @@ class Machine(RuleBasedStateMachine):
             self.prepare_or_end_what_is_prepared(0, True)
         head = self.stream.head()
         for _ in range(60):
-            let_others_end()
+            wait_for_other_transactions()
             self.claim(0, 100, 1, True, True)
             self.route(0, True)
             self.what_failed_is_tried_alone("done", True)
@@ -433,8 +435,8 @@ class Machine(RuleBasedStateMachine):
         assert not execute("SELECT 1 FROM pgbus_stream_routed")
 
 
-def _failure(position: int) -> Failure:
-    return Failure(position=position, attempts=1, delay=0.0, exception="builtins.ValueError")
+def _failure(position: int) -> EntryFailure:
+    return EntryFailure(position=position, attempts=1, delay=0.0, exception="builtins.ValueError")
 
 
 def _claimed_first(claimer: Claimer) -> Range | None:
@@ -453,9 +455,9 @@ def _claimed_first(claimer: Claimer) -> Range | None:
 
 @pytest.fixture
 def a_log() -> Iterator[None]:
-    with nothing_declared(), sessions(PRODUCERS + 2) as them:
+    with empty_registries(), sessions(PRODUCERS + 2) as them:
         Machine.stream = a_stream(partition_size=SIZE)
-        partitions.make_room(Machine.stream.id(), SIZE, 6 * (STEPS + 2))
+        partitions.create_for_append(Machine.stream.id(), SIZE, 6 * (STEPS + 2))
         Machine.sessions = them
         Machine.can_prepare = execute("SHOW max_prepared_transactions")[0][0] != "0"
         yield

@@ -7,7 +7,7 @@ from functools import wraps
 import pytest
 
 from django_pgbus.testing import consume_stream
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.streams.following import a_group, a_stream, empty_registries
 
 pytestmark = pytest.mark.django_db
 
@@ -28,7 +28,7 @@ def handle(entry, client):
 
 
 def test_a_decorator_may_inject_an_argument():
-    with nothing_declared():
+    with empty_registries():
         a_stream(entries=1)
         a_group(handle)
         consume_stream("ledger")

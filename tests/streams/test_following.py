@@ -28,10 +28,10 @@ from django_pgbus.worker.loops import group_runner, stream_claims
 from django_pgbus.worker.loops import streams as loop_streams
 from django_pgbus.worker.loops.stream_results import ResultWriter
 from tests.events.test_publishing import heard
-from tests.line import long_up  # noqa: F401
+from tests.line import long_server_uptime  # noqa: F401
 from tests.running import a_plan, a_worker, run_burst
-from tests.sessions import PATIENCE, execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
+from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
 
@@ -41,7 +41,7 @@ UNREADABLE = "1" * 5000  # JSON, and longer than a number that Python reads
 
 @pytest.fixture(autouse=True)
 def _only_these():
-    with nothing_declared():
+    with empty_registries():
         logs.forget()
         runnable.forget()
         yield
@@ -181,7 +181,7 @@ def test_only_the_groups_that_are_named_are_followed():
     assert seen == ["two"] * 3
 
 
-def test_what_is_appended_while_a_worker_follows_is_handled_at_once(long_up):  # noqa: F811
+def test_what_is_appended_while_a_worker_follows_is_handled_at_once(long_server_uptime):  # noqa: F811
     stream = a_stream()
     seen: list[tuple[int, float]] = []
 
@@ -1226,7 +1226,7 @@ def test_a_burst_runs_what_it_has_routed_after_its_last_look_at_the_line(monkeyp
     def handler(entry):
         seen.append(entry)
 
-    routed(handler, route_to=lambda entry: line_was_empty.wait(PATIENCE) and "mail")
+    routed(handler, route_to=lambda entry: line_was_empty.wait(TIMEOUT_SECONDS) and "mail")
     with a_worker("@mail", streams=("*",), burst=True, poll=60.0) as worker:
         consumer = worker.process._fetch_loop
         until(

@@ -12,7 +12,7 @@ from django_pgbus.models import Cursor
 from django_pgbus.streams import groups
 from tests.events.test_publishing import heard
 from tests.running import run_burst
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.streams.following import a_group, a_stream, empty_registries
 from tests.streams.logs import declared  # noqa: F401
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("
 
 @pytest.fixture(autouse=True)
 def _only_these(declared: object) -> Iterator[None]:  # noqa: F811
-    with nothing_declared():
+    with empty_registries():
         yield
 
 

@@ -15,7 +15,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from django_pgbus.streams import groups, sweeps
-from tests.sessions import PATIENCE, execute, until
+from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream
 from tests.streams.logs import age
 from tests.streams.producing import followed
@@ -119,7 +119,7 @@ def test_a_constraint_that_is_checked_at_the_commit_fails_its_own_entry():
 
 async def sleeps(entry):
     takes(entry)
-    await asyncio.sleep(PATIENCE / 2)
+    await asyncio.sleep(TIMEOUT_SECONDS / 2)
     seen.append("went on")
 
 
@@ -134,7 +134,7 @@ def test_an_async_handler_is_cancelled_when_its_lease_is_lost():
 
 
 async def hangs(entry):
-    await sync_to_async(lambda: takes(entry) or gate.wait(PATIENCE))()
+    await sync_to_async(lambda: takes(entry) or gate.wait(TIMEOUT_SECONDS))()
 
 
 def test_an_async_handler_past_its_hard_limit_is_stuck_until_it_ends():

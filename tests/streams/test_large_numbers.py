@@ -40,7 +40,7 @@ def test_a_partition_made_in_a_later_savepoint_is_not_settled():
     log = made(partition_size=10)
     with transaction.atomic():
         log.append(1)
-        partitions.make_room(log.id(), 10, 10)
+        partitions.create_for_append(log.id(), 10, 10)
         assert not partitions.attached(log.id())[-1].is_settled
 
 

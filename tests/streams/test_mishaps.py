@@ -15,13 +15,13 @@ from django_pgbus.models import EntryException, Message, StreamLog
 from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.streams.consuming import handling, leases
-from django_pgbus.streams.consuming.leases import Failure
+from django_pgbus.streams.consuming.leases import EntryFailure
 from django_pgbus.worker.loops.streams import FAST_POLL_PAUSE_SECONDS
-from tests.line import long_up  # noqa: F401
+from tests.line import long_server_uptime  # noqa: F401
 from tests.races.test_ranges import Calm
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, sessions, until
-from tests.streams.following import Claimer, a_group, a_stream, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, cursor, followed, lapse_ranges
 
 pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
@@ -33,7 +33,7 @@ seen: list[Any] = []
 @pytest.fixture(autouse=True)
 def _only_these():
     seen.clear()
-    with nothing_declared():
+    with empty_registries():
         logs.forget()
         yield
         logs.forget()
@@ -224,7 +224,7 @@ def test_a_handler_that_ends_its_connection_each_time_is_taken_apart():
     a_group(ends_its_connection, transactional=True, batch_size=10, max_attempts=1)
     with a_worker(**FOLLOW):
         until(lambda: EntryException.objects.count() == 2)
-    assert seen.count(2) == leases.TAKEN_APART_AFTER
+    assert seen.count(2) == leases.SPLIT_AFTER_CLAIMS
 
 
 def test_a_range_that_was_claimed_when_batches_were_larger():
@@ -254,7 +254,7 @@ def test_a_group_that_routes_from_now_on_routes_what_it_had_claimed():
     claimer.look()
     held = claimer.claim().range
     assert held is not None
-    leases.hand_back(held.token, 2, [Failure(position=1, attempts=1, delay=0.0)])
+    leases.requeue(held.token, 2, [EntryFailure(position=1, attempts=1, delay=0.0)])
     consumers.clear()
     consumer = a_group(takes, route_to="mail")
     with followed(consumer) as worker:
@@ -321,9 +321,9 @@ def test_handing_back_twice_enters_nothing_twice():
     claimer.look()
     found = claimer.claim().range
     assert found is not None
-    failed = [Failure(position=1, attempts=1, delay=0.0)]
-    assert leases.hand_back(found.token, 2, failed)
-    assert not leases.hand_back(found.token, 2, failed)
+    failed = [EntryFailure(position=1, attempts=1, delay=0.0)]
+    assert leases.requeue(found.token, 2, failed)
+    assert not leases.requeue(found.token, 2, failed)
     assert EntryException.objects.count() == 1
 
 
@@ -393,7 +393,7 @@ def test_a_role_that_may_not_read_the_sequence_is_told():
         execute(f"GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}")
         execute(f"SET ROLE {role}")
         (row,) = groups.probe([claimer.group.id], claimer.system)
-        assert "GRANT USAGE, SELECT ON SEQUENCE" in (groups.why_refused("ledger/totals", row) or "")
+        assert "GRANT USAGE, SELECT ON SEQUENCE" in (groups.halt_reason("ledger/totals", row) or "")
     finally:
         execute("RESET ROLE")
         execute(f"DROP OWNED BY {role}")

@@ -71,7 +71,7 @@ def test_making_them_waits_for_nobody_who_appends_or_reads():
         producer.do(log.append_many, range(9))
         producer.do(log.read)
         without_head = log.head()
-        assert partitions.make_room(log.id(), 10, 40) == 4
+        assert partitions.create_for_append(log.id(), 10, 40) == 4
         producer.do(log.append, 9)
         producer.commit()
     assert without_head == 9
@@ -83,14 +83,14 @@ def test_a_log_that_somebody_works_on_is_left_to_them():
     without(log, 2)
     with sessions() as other:
         other.open()
-        other.do(partitions.make_room, log.id(), 10)
-        assert partitions.make_ahead(log.id(), 10) == 0
+        other.do(partitions.create_for_append, log.id(), 10)
+        assert partitions.create_spare(log.id(), 10) == 0
         other.commit()
     assert numbers(log) == [0, 1, 2]
 
 
 def test_a_log_that_is_locked_does_not_keep_others_from_their_partitions(monkeypatch):
-    monkeypatch.setattr(partitions, "PATIENCE", "50ms")
+    monkeypatch.setattr(partitions, "LOCK_TIMEOUT", "50ms")
     locked, free = made(partition_size=10), made("free", partition_size=10)
     without(locked, 2)
     without(free, 2)
@@ -108,10 +108,10 @@ def test_in_a_callers_transaction_the_lock_timeout_stays_as_it_was():
     without(log, 2)
     before = execute("SHOW lock_timeout")
     with transaction.atomic():
-        assert partitions.make_ahead(log.id(), 10) == 1
+        assert partitions.create_spare(log.id(), 10) == 1
         assert execute("SHOW lock_timeout") == before
     without(log, 2)
-    assert partitions.make_ahead(log.id(), 10) == 1
+    assert partitions.create_spare(log.id(), 10) == 1
     assert execute("SHOW lock_timeout") == before
 
 
@@ -204,7 +204,7 @@ def test_a_repeatable_read_transaction_finds_what_was_made_since_it_began():
         other.open()
         other.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         other.sql("SELECT count(*) FROM pgbus_streams")
-        partitions.make_ahead(log.id(), 10)
+        partitions.create_spare(log.id(), 10)
         assert other.do(log.append, "a") == 1
         other.commit()
 
@@ -224,7 +224,7 @@ def test_a_detached_partition_is_attached_again_with_what_it_holds():
 def test_a_constraint_of_somebody_else_is_no_missing_partition():
     log = made()
     execute(f"ALTER TABLE {log_table(log.id())} ADD CONSTRAINT short CHECK (length(payload::text) < 5)")
-    with mock.patch.object(partitions, "make_room") as never, pytest.raises(IntegrityError, match="short"):
+    with mock.patch.object(partitions, "create_for_append") as never, pytest.raises(IntegrityError, match="short"):
         log.append("much too long")
     assert not never.called
 
@@ -263,7 +263,7 @@ def test_without_a_million_positions_it_takes_one(monkeypatch):
     with transaction.atomic():
         log.append(1)
         assert savepoints(lambda: log.append(2)) == 1
-    assert partitions.make_room(log.id(), 300_000, 1_000_000)
+    assert partitions.create_for_append(log.id(), 300_000, 1_000_000)
     log.append(3)
     monkeypatch.setattr(headroom, "CATALOG_INTERVAL_SECONDS", -1)
     with transaction.atomic():
@@ -287,7 +287,7 @@ def test_partitions_that_may_be_rolled_back_are_no_room(monkeypatch):
 def test_it_gives_up_when_the_partition_is_never_there(monkeypatch):
     log = made(partition_size=10)
     without(log, 0, 1, 2)
-    monkeypatch.setattr(partitions, "make_room", lambda *args: 0)
+    monkeypatch.setattr(partitions, "create_for_append", lambda *args: 0)
     with pytest.raises(IntegrityError, match="no partition"):
         log.append(1)
     assert log.head() == appending.MAX_ATTEMPTS

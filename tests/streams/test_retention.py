@@ -146,7 +146,7 @@ def test_nothing_is_dropped_where_appends_may_be_making_partitions():
 
 @pytest.mark.needs_session("what is begun beside appends needs its lock timeout from statement to statement")
 def test_appends_go_on_while_it_waits_for_a_transaction_that_used_the_log(monkeypatch):
-    monkeypatch.setattr(partitions, "PATIENCE", "300ms")
+    monkeypatch.setattr(partitions, "LOCK_TIMEOUT", "300ms")
     log = filled()
     with sessions(2) as (reader, sweeper):
         reader.open()
@@ -182,7 +182,7 @@ def test_what_is_finished_later_waits_for_old_snapshots_but_not_long_enough_to_b
         reader.sql("SELECT 1")
         finishing = sweeper.begin(sweeps.drop_old_partitions)
         sweeper.wait_until_blocked()
-        assert partitions.make_room(log.id(), 10, 100) > 0, "it waits for a tenth of a second, and then goes on"
+        assert partitions.create_for_append(log.id(), 10, 100) > 0, "it waits for a tenth of a second, and then goes on"
         assert finishing.result(20) == 0
         reader.commit()
     assert sweeps.drop_old_partitions() == 3

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.streams import groups, logs, partitions, sweeps
 from tests.sessions import sessions
-from tests.streams.following import a_group, nothing_declared
+from tests.streams.following import a_group, empty_registries
 from tests.streams.logs import age, declared, group, made, payloads  # noqa: F401
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
@@ -18,7 +18,7 @@ SWEEPS = pytest.mark.parametrize(("sweep", "size"), [(sweeps.trim_tail, 1000), (
 
 @pytest.fixture(autouse=True)
 def _no_consumers(declared):  # noqa: F811
-    with nothing_declared():
+    with empty_registries():
         yield
 
 
@@ -76,7 +76,7 @@ def test_a_sweep_skips_a_stream_with_an_uncommitted_change(sweep, size, change):
 @SWEEPS
 @pytest.mark.needs_session("through a pooler a detach gives up after 100 ms")
 def test_a_rewind_waits_for_a_sweep_that_is_removing_entries(sweep, size, monkeypatch):
-    monkeypatch.setattr(partitions, "PATIENCE", "20s")
+    monkeypatch.setattr(partitions, "LOCK_TIMEOUT", "20s")
     log = expired(size)
     with sessions(3) as (blocker, sweeper, rewinder):
         blocker.open()

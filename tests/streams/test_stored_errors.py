@@ -9,7 +9,7 @@ from django_pgbus.postgres import encoding
 from django_pgbus.streams.consuming import handling
 from django_pgbus.testing import consume_stream
 from tests.sessions import execute
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.streams.following import a_group, a_stream, empty_registries
 
 pytestmark = pytest.mark.django_db
 
@@ -18,7 +18,7 @@ SECRET = "".join(f"s{n:05}" for n in range(5000))
 
 @pytest.fixture(autouse=True)
 def _only_these():
-    with nothing_declared():
+    with empty_registries():
         yield
 
 

@@ -78,10 +78,10 @@ def test_what_is_said_once_holds_for_all_and_two_different_things_are_refused():
 
 
 def test_what_is_only_read_is_told_from_what_is_declared():
-    stream.mention("ledger")
+    stream.register_name("ledger")
     assert not stream.streams["ledger"].by_hand
     Stream("ledger", retention=60)
-    stream.mention("ledger")
+    stream.register_name("ledger")
     assert stream.streams["ledger"].by_hand
     assert stream.streams["ledger"].retention == timedelta(seconds=60)
 

@@ -31,7 +31,7 @@ from django_pgbus.tasks.task import PgbusTask, limits
 from django_pgbus.testing import run_enqueued
 from django_pgbus.uniqueness.policy import Unique
 from tests.constrained import claim_and_pick_up, parked, slots
-from tests.line import COMMITTED, long_up, state, succeed  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
 
 if django.VERSION >= (6, 0):
     from django.tasks import task as stock_task

@@ -13,9 +13,9 @@ from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.models import Archived
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
-from django_pgbus.tasks.execution.executor import Done, Executor, Run
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.tasks.lifecycle import GaveUp, PutOff
+from django_pgbus.tasks.execution.executor import Committed, Executor, JobRun
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
 from django_pgbus.tasks.outcomes import Success
 from tests.line import COMMITTED, claim_one
 
@@ -136,7 +136,7 @@ def prepared(name, attempts=1, arguments=()):
         enqueued_at=datetime.now(UTC),
         confirmed_at=time.monotonic(),
     )
-    return Executor(worker="w", watch=Watch()).prepare(delivery)
+    return Executor(worker="w", watch=TimeoutWatch()).prepare(delivery)
 
 
 @pytest.mark.parametrize("signal", [task_started, task_finished], ids=["started", "finished"])
@@ -160,7 +160,7 @@ def test_an_async_receiver_that_exits_changes_nothing_either(name, announced):
     finally:
         for signal in several:
             signal.disconnect(aexit)
-    assert type(outcome) is (Success if name == "succeeds" else PutOff)
+    assert type(outcome) is (Success if name == "succeeds" else Rescheduled)
     assert announced == [RECEIVER, RECEIVER]
 
 
@@ -168,7 +168,7 @@ def test_an_async_receiver_that_exits_changes_nothing_either(name, announced):
 def test_a_receiver_that_exits_leaves_a_committed_run_done(exits, announced):
     commits.enqueue()
     exits(task_finished)
-    assert type(Executor(worker="w", watch=Watch()).prepare(claim_one()).sync()) is Done
+    assert type(Executor(worker="w", watch=TimeoutWatch()).prepare(claim_one()).sync()) is Committed
     assert Archived.objects.get().result == "1"
     assert announced == [RECEIVER]
 
@@ -185,14 +185,14 @@ def test_a_receiver_that_exits_leaves_a_committed_run_done(exits, announced):
 def test_a_receiver_that_exits_leaves_what_is_put_off_as_it_is(name, signal, delay, exits, announced):
     exits(signal)
     outcome = prepared(name).sync()
-    assert (type(outcome), outcome.delay) == (PutOff, delay)
+    assert (type(outcome), outcome.delay) == (Rescheduled, delay)
     assert announced == [RECEIVER]
 
 
 def test_receivers_that_exit_leave_a_dead_letter_a_dead_letter(exits, announced):
     exits(task_finished, signals.task_dead_lettered)
     outcome = prepared("fails", attempts=2).sync()
-    assert (type(outcome), outcome.reason) == (GaveUp, "exhausted")
+    assert (type(outcome), outcome.reason) == (DeadLettered, "exhausted")
     assert "ValueError: no" in outcome.error
     assert announced == [RECEIVER, RECEIVER]
 
@@ -200,7 +200,7 @@ def test_receivers_that_exit_leave_a_dead_letter_a_dead_letter(exits, announced)
 def test_a_receiver_that_exits_leaves_what_cannot_run_any_more_a_dead_letter(exits, announced):
     exits(signals.task_dead_lettered)
     outcome = prepared("fails", attempts=3)
-    assert (type(outcome), outcome.not_run) == (GaveUp, True)
+    assert (type(outcome), outcome.not_run) == (DeadLettered, True)
     assert announced == [RECEIVER]
 
 
@@ -211,7 +211,7 @@ def test_a_receiver_that_exits_on_hearing_of_one_that_exits_changes_nothing_eith
 
 def test_a_backoff_that_exits_is_broken_and_the_default_applies(exits, announced):
     outcome = prepared("fails_and_backs_off_by_exiting").sync()
-    assert (type(outcome), outcome.reason) == (PutOff, "retry")
+    assert (type(outcome), outcome.reason) == (Rescheduled, "retry")
     assert 4.25 <= outcome.delay <= 5.75
     assert announced == []
     exits(signals.backoff_broken)
@@ -223,11 +223,13 @@ def test_a_backoff_that_exits_is_broken_and_the_default_applies(exits, announced
 
 def test_an_exception_that_exits_when_it_is_described_is_a_failed_attempt():
     outcome = prepared("unspeakable").sync()
-    assert (type(outcome), outcome.delay) == (PutOff, 9.0)
+    assert (type(outcome), outcome.delay) == (Rescheduled, 9.0)
     assert "Unspeakable" in outcome.error
 
 
-@pytest.mark.parametrize(("attempts", "expected"), [(1, PutOff), (2, GaveUp)], ids=["attempts left", "used up"])
+@pytest.mark.parametrize(
+    ("attempts", "expected"), [(1, Rescheduled), (2, DeadLettered)], ids=["attempts left", "used up"]
+)
 def test_a_failure_that_cannot_be_told_is_a_plain_failed_attempt_and_asks_nobody_again(attempts, expected, announced):
     run = prepared("login", attempts, ["hunter2"])
     run.call.args = [Secret("hunter2")]
@@ -239,10 +241,12 @@ def test_a_failure_that_cannot_be_told_is_a_plain_failed_attempt_and_asks_nobody
     assert announced == [("handling of a failed attempt", SystemExit)]
 
 
-@pytest.mark.parametrize(("attempts", "expected"), [(1, PutOff), (2, GaveUp)], ids=["attempts left", "used up"])
+@pytest.mark.parametrize(
+    ("attempts", "expected"), [(1, Rescheduled), (2, DeadLettered)], ids=["attempts left", "used up"]
+)
 def test_a_run_that_ends_before_it_has_come_to_anything_is_a_failed_attempt(attempts, expected, announced, monkeypatch):
     run = prepared("unspeakable", attempts)
-    assert isinstance(run, Run)
+    assert isinstance(run, JobRun)
     monkeypatch.setattr(type(run.runnable), "enter", exit_now)
     assert type(run.sync()) is expected
     assert not asked

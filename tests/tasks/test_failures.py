@@ -10,7 +10,7 @@ import pytest
 from django.db import connection, connections
 
 from django_pgbus.postgres import encoding
-from django_pgbus.tasks.execution.failures import TRACEBACK_BYTES, describe
+from django_pgbus.tasks.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
 from tests.line import COMMITTED
@@ -61,7 +61,7 @@ SHAPES = {
 @pytest.mark.parametrize("shape", SHAPES)
 def test_a_long_failure_keeps_its_frames_and_the_start_of_its_message(shape):
     text = describe(SHAPES[shape]("€\x00\ud800" * 10_000)).traceback
-    assert len(text.encode()) <= TRACEBACK_BYTES
+    assert len(text.encode()) <= MAX_TRACEBACK_BYTES
     assert "in caught" in text
     assert ": start" in text
     assert "\x00" not in text
@@ -87,7 +87,7 @@ def test_a_deep_stack_keeps_its_innermost_frame():
     with pytest.raises(RecursionError) as raised:
         ping()
     text = describe(raised.value).traceback
-    assert len(text.encode()) <= TRACEBACK_BYTES
+    assert len(text.encode()) <= MAX_TRACEBACK_BYTES
     assert text.splitlines()[-1].startswith("RecursionError")
 
 

@@ -13,16 +13,16 @@ from django_pgbus import signals
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import GaveUp, HeldMessage, PutOff, Success
+from django_pgbus.tasks.lifecycle import DeadLettered, HeldMessage, Rescheduled, Success
 from tests.line import (
     COMMITTED,
     claim,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
-    lapse,
-    long_up,  # noqa: F401
+    long_server_uptime,  # noqa: F401
     make_due,
     put,
     release,
@@ -87,7 +87,7 @@ def test_none_are_none(django_assert_num_queries):
 
 def test_a_payload_is_kept_as_it_was_written():
     text = '{"args": [1e22, -0.0, "\\u00e4"], "kwargs": {"b": 1, "a": 2}}'
-    lifecycle.enqueue(lifecycle.NewWork(task="t", payload=text, queue="default"))
+    lifecycle.enqueue(lifecycle.NewJob(task="t", payload=text, queue="default"))
     assert claim_one().payload == text
 
 
@@ -142,7 +142,7 @@ def test_reaped_it_is_a_suspect(started, attempts):
 def test_released_after_its_lease_it_is_a_suspect_and_keeps_its_number():
     (id,) = put()
     claim()
-    lapse(id)
+    expire_leases(id)
     assert release(id) == [id]
     message = Message.objects.get(id=id)
     assert (message.suspect, message.delivery, message.leased_until) == (True, 1, None)
@@ -218,7 +218,9 @@ def test_given_up_it_is_a_dead_letter(reason):
 def test_given_up_without_a_run_counts_none():
     put()
     delivery = claim_one()
-    lifecycle.give_up([GaveUp(delivery=delivery, reason="exhausted", error=None, ran_for=0, ended=0, not_run=True)], 0)
+    lifecycle.give_up(
+        [DeadLettered(delivery=delivery, reason="exhausted", error=None, ran_for=0, ended=0, not_run=True)], 0
+    )
     assert (DeadLetter.objects.get().attempts, DeadLetter.objects.get().errors) == (0, None)
 
 
@@ -227,7 +229,7 @@ def test_the_last_ten_errors_are_kept():
     for number in range(13):
         delivery = claim_one()
         error = f'{{"exception": "E{number}", "traceback": ""}}'
-        lifecycle.put_off([PutOff(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
+        lifecycle.put_off([Rescheduled(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
         make_due(id)
         lifecycle.move_due(["default"])
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in range(3, 13)]

@@ -12,10 +12,10 @@ from _pytest.logging import LogCaptureHandler
 from django_pgbus import task
 from django_pgbus.tasks.compat import TaskResultStatus, task_finished, task_signals, task_started
 from django_pgbus.tasks.execution import running_result
-from django_pgbus.tasks.execution.executor import Executor, Run
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.tasks.listeners import is_heard
-from django_pgbus.tasks.outcomes import PutOff, Success
+from django_pgbus.tasks.execution.executor import Executor, JobRun
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.listeners import has_effect
+from django_pgbus.tasks.outcomes import Rescheduled, Success
 from tests.line import claim_one
 
 pytestmark = pytest.mark.django_db
@@ -92,9 +92,9 @@ def listen():
 
 
 def run():
-    executor = Executor(worker="w", watch=Watch())
+    executor = Executor(worker="w", watch=TimeoutWatch())
     prepared = executor.prepare(claim_one())
-    assert isinstance(prepared, Run)
+    assert isinstance(prepared, JobRun)
     return executor.run(prepared)
 
 
@@ -142,17 +142,17 @@ def test_a_backoff_gets_one_that_knows_the_failure(quiet):
     asked.clear()
     fail_and_ask.enqueue()
     outcome = run()
-    assert isinstance(outcome, PutOff)
+    assert isinstance(outcome, Rescheduled)
     assert outcome.delay == 9
     ((_, status, errors),) = asked
     assert (status, errors) == (TaskResultStatus.RUNNING, ["builtins.ValueError"])
 
 
 def test_only_django_itself_is_not_heard(quiet, listen):
-    assert not is_heard(task_finished, logging.INFO)
-    assert is_heard(task_finished, logging.ERROR)
+    assert not has_effect(task_finished, logging.INFO)
+    assert has_effect(task_finished, logging.ERROR)
     listen(task_finished)
-    assert is_heard(task_finished, logging.INFO)
+    assert has_effect(task_finished, logging.INFO)
 
 
 CALL_HANDLERS = logging.Logger.callHandlers  # before any test has started Sentry, which replaces it for good
@@ -183,29 +183,29 @@ def as_by_default(monkeypatch):
 def test_a_line_that_djangos_default_logging_drops_is_not_written(as_by_default, settings, debug):
     as_by_default()
     settings.DEBUG = debug
-    assert is_heard(task_finished, logging.INFO) is debug
-    assert is_heard(task_finished, logging.ERROR)  # mailed to the admins
+    assert has_effect(task_finished, logging.INFO) is debug
+    assert has_effect(task_finished, logging.ERROR)  # mailed to the admins
 
 
 def test_whoever_might_read_a_line_hears_it(as_by_default, settings, monkeypatch):
     as_by_default()
     settings.DEBUG = False
-    assert not is_heard(task_finished, logging.INFO)
+    assert not has_effect(task_finished, logging.INFO)
     with monkeypatch.context() as patched:
         patched.setattr(task_signals.logger, "handlers", [logging.StreamHandler()])
-        assert is_heard(task_finished, logging.INFO)
+        assert has_effect(task_finished, logging.INFO)
     with monkeypatch.context() as patched:
         patched.setattr(task_signals.logger, "filters", [lambda record: True])
-        assert is_heard(task_finished, logging.INFO)
+        assert has_effect(task_finished, logging.INFO)
     with monkeypatch.context() as patched:  # as an error tracker does it
         original = logging.Logger.callHandlers
         patched.setattr(logging.Logger, "callHandlers", functools.wraps(original)(lambda *given: original(*given)))
-        assert is_heard(task_finished, logging.INFO)
-    assert not is_heard(task_finished, logging.INFO)
+        assert has_effect(task_finished, logging.INFO)
+    assert not has_effect(task_finished, logging.INFO)
 
 
 def test_without_any_handler_only_what_logging_writes_as_a_last_resort_is_heard(as_by_default, monkeypatch):
     as_by_default()
     monkeypatch.setattr(task_signals.logger, "propagate", False)
-    assert not is_heard(task_finished, logging.INFO)
-    assert is_heard(task_finished, logging.ERROR)
+    assert not has_effect(task_finished, logging.INFO)
+    assert has_effect(task_finished, logging.ERROR)

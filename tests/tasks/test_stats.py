@@ -20,7 +20,7 @@ MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an
 
 def all_pages(**asked: Any) -> list[list[int]]:
     """Return the ids of page after page, to the end."""
-    pages, before = [], stats.NEWEST_OF_ALL
+    pages, before = [], stats.MAX_JOB_ID
     while True:
         page = stats.page(before=before, **asked)
         pages.append([job.id for job in page.jobs])
@@ -45,7 +45,7 @@ def mixed() -> list[Any]:
 def test_every_job_is_told_once_however_far_a_page_looks(
     mixed: list[Any], monkeypatch: pytest.MonkeyPatch, most: int, reach: int
 ) -> None:
-    monkeypatch.setattr(stats, "REACH", reach)
+    monkeypatch.setattr(stats, "MAX_SCANNED_ROWS", reach)
     everything = sorted((job.pk for job in mixed), reverse=True)
     assert ids(most=most) == everything
     odd = sorted((job.pk for job in mixed if job.queue == "odd"), reverse=True)
@@ -59,7 +59,7 @@ def test_every_job_is_told_once_however_far_a_page_looks(
     list(enumerate(["ready", "running", "delayed", "parked", "succeeded", "dead"])),
 )
 def test_one_state(mixed: list[Any], monkeypatch: pytest.MonkeyPatch, nth: int, state: str) -> None:
-    monkeypatch.setattr(stats, "REACH", 2)
+    monkeypatch.setattr(stats, "MAX_SCANNED_ROWS", 2)
     wanted = [job.pk for job in mixed[nth :: len(MAKERS)]]
     assert ids(states=[state], most=2) == sorted(wanted, reverse=True)
     assert {job.state for job in stats.page([state]).jobs} == {state}
@@ -117,14 +117,14 @@ def test_a_look_says_how_far_it_went() -> None:
     assert stats.named("import", stats.OPEN, limit=9, reach=3).unseen is None
     look = stats.named("import", stats.OPEN, limit=9, reach=2)
     assert (look.ids, look.unseen) == (made[:0:-1], made[0])
-    assert stats.named("a\x00", stats.OPEN, limit=9, reach=2) == stats.Look()
+    assert stats.named("a\x00", stats.OPEN, limit=9, reach=2) == stats.SearchResult()
 
 
 def test_a_job_that_left_its_state_meanwhile_is_in_no_list_of_it(monkeypatch: pytest.MonkeyPatch) -> None:
     moved, stays = rows.a_message(), rows.a_message()
     read = stats.jobs
 
-    def later(*asked: Any) -> list[stats.Job]:
+    def later(*asked: Any) -> list[stats.ListedJob]:
         type(moved).objects.filter(pk=moved.pk).update(leased_until=rows.now(), worker=uuid4())
         return read(*asked)
 

@@ -8,7 +8,7 @@ from asgiref.sync import async_to_sync
 
 from django_pgbus import task
 from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.line import COMMITTED, claim_one
 
 pytestmark = COMMITTED
@@ -37,7 +37,7 @@ async def awaited_with_timeout():
 @pytest.mark.parametrize("failing", [plain, transactional, awaited, awaited_with_timeout], ids=lambda one: one.name)
 def test_the_first_frame_is_the_task(failing):
     failing.enqueue()
-    executor = Executor(worker="w", watch=Watch())
+    executor = Executor(worker="w", watch=TimeoutWatch())
     run = executor.prepare(claim_one())
     outcome = async_to_sync(executor.arun)(run) if run.runnable.is_async else run.sync()
     frames = re.findall(r'File ".*", line \d+, in (\w+)', json.loads(outcome.error)["traceback"])

@@ -186,4 +186,4 @@ def test_a_header_that_cannot_travel_is_left_out(value):
 def test_headers_are_bounded_together():
     many = {f"name-{number}": "x" * 100 for number in range(1000)}
     kept = tracing.kept(many)
-    assert 0 < sum(len(name) + len(value) for name, value in kept.items()) <= tracing.MOST
+    assert 0 < sum(len(name) + len(value) for name, value in kept.items()) <= tracing.MAX_HEADER_CHARACTERS

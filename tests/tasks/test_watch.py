@@ -9,9 +9,9 @@ import pytest
 
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import HARD_MARGIN, Watch
-from django_pgbus.tasks.lifecycle import GaveUp
-from tests.line import COMMITTED, claim_one, long_up, put  # noqa: F401
+from django_pgbus.tasks.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
+from django_pgbus.tasks.lifecycle import DeadLettered
+from tests.line import COMMITTED, claim_one, long_server_uptime, put  # noqa: F401
 
 pytestmark = COMMITTED
 
@@ -51,7 +51,7 @@ class Running(threading.Thread):
 
 
 def test_a_thread_past_its_timeout_is_interrupted(delivery):
-    watch = Watch()
+    watch = TimeoutWatch()
     thread = Running(watch, delivery, timeout=0.0)
     assert watch.interrupt(time.monotonic()) == []
     thread.join(10)
@@ -60,7 +60,7 @@ def test_a_thread_past_its_timeout_is_interrupted(delivery):
 
 
 def test_a_superseded_run_is_interrupted(delivery):
-    watch = Watch()
+    watch = TimeoutWatch()
     thread = Running(watch, delivery)
     watch.interrupt(time.monotonic())
     assert thread.is_alive()
@@ -71,7 +71,7 @@ def test_a_superseded_run_is_interrupted(delivery):
 
 
 def test_it_is_raised_once(delivery):
-    watch = Watch()
+    watch = TimeoutWatch()
     watch.arm(delivery, timeout=1000)
     delivery.superseded = True
     with pytest.raises(TaskSuperseded):
@@ -84,19 +84,19 @@ def test_it_is_raised_once(delivery):
 
 
 def test_a_run_that_ignores_it_is_stuck_at_its_hard_limit(delivery):
-    watch = Watch()
+    watch = TimeoutWatch()
     watch.arm(delivery, timeout=0.0)
     began = time.monotonic()
     with pytest.raises(TaskTimeout):
         watch.interrupt(began + 1)
         spin()
-    assert watch.interrupt(began + HARD_MARGIN + 1) == [delivery]
+    assert watch.interrupt(began + HARD_MARGIN_SECONDS + 1) == [delivery]
     watch.disarm()
-    assert watch.interrupt(began + HARD_MARGIN + 1) == []
+    assert watch.interrupt(began + HARD_MARGIN_SECONDS + 1) == []
 
 
 def test_one_that_ended_in_time_is_left_alone(delivery):
-    watch = Watch()
+    watch = TimeoutWatch()
     watch.arm(delivery, timeout=0.0)
     watch.disarm()
     assert watch.interrupt(time.monotonic() + 1) == []
@@ -106,7 +106,7 @@ def test_one_that_ended_in_time_is_left_alone(delivery):
 def test_one_raised_at_the_last_moment_comes_out_of_disarm_and_nothing_stays_armed(delivery):
     """The job has returned; the interrupt hits `disarm` itself, before it has disarmed anything."""
     delivery.task = "tests.jobs.hurried"
-    watch = Watch()
+    watch = TimeoutWatch()
     real = watch.disarm
 
     def hit():
@@ -115,13 +115,13 @@ def test_one_raised_at_the_last_moment_comes_out_of_disarm_and_nothing_stays_arm
 
     watch.disarm = hit
     outcome = Executor(worker="w", watch=watch).prepare(delivery).sync()
-    assert type(outcome) is GaveUp
+    assert type(outcome) is DeadLettered
     assert watch._armed == {}, "10 s later its process would be ended for nothing"
 
 
 def test_one_raised_while_the_timer_is_set_leaves_nothing_armed(delivery):
     delivery.task = "tests.jobs.hurried"
-    watch = Watch()
+    watch = TimeoutWatch()
 
     def hit():
         raise TaskSuperseded

@@ -10,7 +10,7 @@ from django.db import connection
 
 from django_pgbus import Stream, consume, publish
 from django_pgbus.models import QueueState
-from tests.streams.following import nothing_declared
+from tests.streams.following import empty_registries
 
 seen: list[Any] = []
 broken: set[int] = set()  # the numbers of entries that fail
@@ -21,7 +21,7 @@ def declared() -> Iterator[Stream]:
     """Declare this module's consumer groups, create their stream and yield it."""
     seen.clear()
     broken.clear()
-    with nothing_declared():
+    with empty_registries():
         helped = Stream("helped")
         helped.ensure()
         for group, func, options in (

@@ -10,7 +10,7 @@ from django.test import TestCase
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Snooze, limits_concurrency, task
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import assert_enqueued, assert_not_enqueued, enqueued, run_enqueued
@@ -58,7 +58,7 @@ class Constrained(TestCase):
 
     def test_a_key_that_somebody_holds_is_respected(self) -> None:
         first = alone_or_none.enqueue("a")
-        (held,) = lifecycle.claim(Line(), [Level("default", 0)], 1, uuid.uuid4(), 30)
+        (held,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, uuid.uuid4(), 30)
         assert lifecycle.pick_up([held]).taken
         second = alone_or_none.enqueue("a")
         assert run_enqueued() == []

@@ -21,7 +21,7 @@ from django_pgbus.testing import (
     deliver_published,
     published,
 )
-from tests.streams.following import let_others_end
+from tests.streams.following import wait_for_other_transactions
 from tests.testing import streams
 
 
@@ -289,7 +289,7 @@ class Committing(_Declared, TransactionTestCase):
             self.append(2)
             transaction.set_rollback(True)
         self.append(3)
-        let_others_end()
+        wait_for_other_transactions()
         assert consume_stream("helped", "single") == 2
         assert cursor("single") == (0, 0)
 

@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from tests import line
-from tests.line import long_up  # noqa: F401
+from tests.line import long_server_uptime  # noqa: F401
 from tests.sessions import execute
 from tools.storm import books, tables
 
@@ -97,7 +97,7 @@ def test_a_run_is_fenced_out_when_its_lapsed_lease_is_released_and_not_before(re
     first, second = line.put(2)
     line.claim(worker=ONE)
     execute(tables.BEGAN, [first, ONE, 1, None, None, "a"])
-    line.lapse(first)
+    line.expire_leases(first)
     if released:
         assert line.release(first) == [first]
     execute(tables.BEGAN, [second, ONE, 1, None, None, "a"])

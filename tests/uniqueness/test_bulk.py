@@ -19,7 +19,7 @@ from django_pgbus import (
 )
 from django_pgbus.models import Message
 from tests.constrained import keys, parked, slots
-from tests.line import COMMITTED, long_up  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 
 pytestmark = COMMITTED
 

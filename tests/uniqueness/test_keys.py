@@ -29,10 +29,10 @@ from tests.constrained import (
 from tests.line import (
     COMMITTED,
     claim_one,
+    expire_leases,
     fail,
     give_up,
     hand_back,
-    lapse,
     make_due,
     release,
     snooze,
@@ -221,7 +221,7 @@ def test_a_task_that_drops_is_archived_as_discarded():
 def test_a_key_whose_delivery_lapsed_is_taken_over_and_the_old_run_fenced_out():
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     old = claim_and_pick_up(limit=1).taken[0]
-    lapse(first)
+    expire_leases(first)
     new = run(limit=1)
     assert new.id == second
     assert succeed(old) == set()
@@ -232,7 +232,7 @@ def test_a_key_whose_delivery_lapsed_is_taken_over_and_the_old_run_fenced_out():
 def test_a_key_whose_holder_was_released_by_a_look_is_free_for_another():
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     old = claim_and_pick_up(limit=1).taken[0]
-    lapse(first)
+    expire_leases(first)
     release(first)
     assert run(limit=1).id == second
     assert succeed(old) == set()
@@ -241,7 +241,7 @@ def test_a_key_whose_holder_was_released_by_a_look_is_free_for_another():
 def test_its_own_key_from_an_earlier_delivery_is_its_own():
     first = enqueue(alone, "a")
     run()
-    lapse(first)
+    expire_leases(first)
     release(first)
     assert run().id == first
 
@@ -249,7 +249,7 @@ def test_its_own_key_from_an_earlier_delivery_is_its_own():
 def test_a_key_held_until_executed_is_never_taken_over():
     held = enqueue(unique, "a")
     run()
-    lapse(held)
+    expire_leases(held)
     waiting = enqueue(alone, "a")
     assert claim_and_pick_up().taken == []
     assert state(waiting) == "parked"

@@ -58,7 +58,7 @@ def test_one_lock_is_read_by_its_stored_key() -> None:
 
 
 def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stats, "LIMIT", 2)
+    monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for number in range(3):
         rows.a_lock(number, str(number))
     assert stats.total() == Count(2, True)

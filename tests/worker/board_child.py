@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import time
 
-from django_pgbus.worker.ipc.scoreboard import Board, places_for
+from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
 
 
-def write_and_wait(board: Board) -> None:
+def write_and_wait(board: Scoreboard) -> None:
     board.open()
-    write = board.writer(0, places_for(2))
+    write = board.writer(0, cells_for(2))
     write(0, 41)
     write(1, 42)
     write(0, 0)

@@ -18,25 +18,25 @@ from pathlib import Path
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.parent_watch import watch_supervisor
 from django_pgbus.worker.ipc.reports import Reports
-from django_pgbus.worker.shutdown import Demands, ShutdownStage
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 
 RUNNING = ("state", {"state": "running"})
 ONE_OF_TWO_RUNS = [("claimed", {None: [(1, 3, False, None), (2, 1, True, None)]}), ("started", [1])]
 
 
 def argument(plan: ProcessPlan) -> str:
-    return plan.capsules[0].queues[0]
+    return plan.queue_groups[0].queues[0]
 
 
-def _begin(reports: Reports, *messages: tuple) -> Demands:
-    demands = Demands()
+def _begin(reports: Reports, *messages: tuple) -> ShutdownRequests:
+    demands = ShutdownRequests()
     demands.install(supervised=True)
     for message in (*messages, RUNNING):
         reports.send(message)
     return demands
 
 
-def _until(demands: Demands, level: ShutdownStage) -> None:
+def _until(demands: ShutdownRequests, level: ShutdownStage) -> None:
     while demands.wait(60) < level:
         pass
 
@@ -160,7 +160,7 @@ def holds_the_gil_for_good(
 
 def silent(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
     """Run recursive Python code in many threads without reporting to the supervisor."""
-    demands = Demands()
+    demands = ShutdownRequests()
     demands.install(supervised=True)
 
     def a_job_in_python(depth: int = 0) -> None:

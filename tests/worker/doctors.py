@@ -18,7 +18,7 @@ from django_pgbus.worker.models import Worker
 from tests.jobs import noop
 from tests.scheduled import no_schedules_in_code
 from tests.sessions import execute
-from tests.streams.following import nothing_declared
+from tests.streams.following import empty_registries
 from tests.tiers import by_depth
 
 # The test server turns these durability settings off. Separate tests cover the findings about them.
@@ -51,7 +51,7 @@ def healthy(transactional_db: None) -> Iterator[None]:
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()
     worker_row()
-    with nothing_declared(), no_schedules_in_code():
+    with empty_registries(), no_schedules_in_code():
         if by_depth(quick=False, full=True):  # A full examination takes longer than most of these tests.
             assert complaints() == []
         yield

@@ -11,12 +11,12 @@ import uuid
 import pytest
 
 from django_pgbus.models import Message
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
-from django_pgbus.worker.ipc.scoreboard import Board, places_for
-from django_pgbus.worker.supervisor.child_state import Holding, Ledger
+from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
+from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
 from tests import jobs
 from tests.worker.board_child import write_and_wait
 
@@ -24,7 +24,7 @@ SPAWN = multiprocessing.get_context("spawn")
 
 
 def test_what_a_killed_process_wrote_can_still_be_read():
-    board = Board.shared(SPAWN, [2])
+    board = Scoreboard.shared(SPAWN, [2])
     assert board.running() is None
     child = SPAWN.Process(target=write_and_wait, args=[board])
     child.start()
@@ -37,38 +37,38 @@ def test_what_a_killed_process_wrote_can_still_be_read():
 
 
 def test_capsules_have_places_of_their_own():
-    board = Board.private([2, 3])
+    board = Scoreboard.private([2, 3])
     board.open()
-    board.writer(0, places_for(2))(places_for(2) - 1, 7)
-    board.writer(places_for(2), places_for(3))(0, 8)
+    board.writer(0, cells_for(2))(cells_for(2) - 1, 7)
+    board.writer(cells_for(2), cells_for(3))(0, 8)
     assert board.running() == {7, 8}
     with pytest.raises(AssertionError):
-        board.writer(1, places_for(2) + places_for(3))
+        board.writer(1, cells_for(2) + cells_for(3))
 
 
 def test_a_board_that_is_not_complete_says_nothing():
-    board = Board.private([1])
+    board = Scoreboard.private([1])
     board.open()
     board.disable()
     assert board.running() is None
 
 
 def test_a_start_whose_report_was_not_sent_is_known_from_the_board():
-    ledger = Ledger()
+    ledger = ChildState()
     ledger.enter(("claimed", {None: [(1, 1, False, None), (2, 1, False, None), (3, 1, False, None)]}))
     ledger.enter(("started", [1]))
     ledger.ran = frozenset({2})
     assert ledger.held() == [
-        Holding(1, 1, started=True, suspect=False, running=False),
-        Holding(2, 1, started=True, suspect=False, running=True),
-        Holding(3, 1, started=False, suspect=False, running=False),
+        HeldJob(1, 1, started=True, suspect=False, running=False),
+        HeldJob(2, 1, started=True, suspect=False, running=True),
+        HeldJob(3, 1, started=False, suspect=False, running=False),
     ]
 
 
 @pytest.mark.django_db(transaction=True)
 def test_only_what_was_running_is_a_suspect():
     ids = [int(jobs.noop.enqueue().id) for _ in range(4)]
-    deliveries = {d.id: d for d in Line().claim([Level("default", 0)], 4, uuid.uuid4(), 30.0)}
+    deliveries = {d.id: d for d in Claimer().claim([Level("default", 0)], 4, uuid.uuid4(), 30.0)}
     known = [(True, True), (True, False), (False, False), (False, None)]  # started, running
     lifecycle.reap(
         HeldMessage(id=id, delivery=deliveries[id].delivery, started=started, running=running)

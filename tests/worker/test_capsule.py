@@ -53,7 +53,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 
 @pytest.fixture
 def group(clock: Clock) -> Any:
-    (declared,) = a_plan("default").capsules
+    (declared,) = a_plan("default").queue_groups
     group: Any = QueueGroup(declared, None, None, None, None, "stuck")  # type: ignore[arg-type]
     group.threads = Stuck()
     group._measured, group._average_seconds = True, 0.001

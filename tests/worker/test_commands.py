@@ -18,7 +18,7 @@ from django.test import override_settings
 
 from django_pgbus import conf, signals
 from django_pgbus.worker import autoreload, migration_wait, run
-from django_pgbus.worker.shutdown import Demands, ShutdownStage
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from tests.sessions import execute, until
 
 RUN_WORKER = "django_pgbus.management.commands.runworker"
@@ -178,7 +178,7 @@ def test_settings_that_no_child_could_read_are_refused(planned):
 
 @pytest.fixture
 def wishes():
-    demands = Demands()
+    demands = ShutdownRequests()
     yield demands
     demands.close()
 
@@ -262,7 +262,7 @@ def test_the_test_database_has_all_migrations_and_no_connection_is_left_over():
 
 def test_a_reload_drains_the_worker_first(monkeypatch, planned):
     asked = []
-    stopped = Demands()
+    stopped = ShutdownRequests()
 
     def stands_for_the_reloader(serve, *args):
         import threading
@@ -280,7 +280,7 @@ def test_a_reload_drains_the_worker_first(monkeypatch, planned):
 
     monkeypatch.setattr(autoreload.autoreload, "run_with_reloader", stands_for_the_reloader)
     monkeypatch.setattr(autoreload, "import_string", lambda path: worker)
-    monkeypatch.setattr(autoreload, "demands", lambda: stopped)
+    monkeypatch.setattr(autoreload, "shutdown_requests", lambda: stopped)
     with pytest.raises(SystemExit) as left:
         run.work(planned("--reload"))
     stopped.close()

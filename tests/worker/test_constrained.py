@@ -13,7 +13,7 @@ from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.models import Message, Slot
 from django_pgbus.tasks import lifecycle
 from tests.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
-from tests.line import COMMITTED, long_up, state  # noqa: F401
+from tests.line import COMMITTED, long_server_uptime, state  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import until
 

@@ -12,7 +12,7 @@ from psycopg.errors import LockNotAvailable
 
 from django_pgbus.models import Message
 from django_pgbus.queues import queue
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.ipc.reporter import Reporter
@@ -25,7 +25,18 @@ from django_pgbus.worker.loops.fast_poll import (
 )
 from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.line import COMMITTED, SUSPECTS, claim, give_up, lapse, long_up, put, release, state, succeed  # noqa: F401
+from tests.line import (  # noqa: F401
+    COMMITTED,
+    SUSPECTS,
+    claim,
+    expire_leases,
+    give_up,
+    long_server_uptime,
+    put,
+    release,
+    state,
+    succeed,
+)
 from tests.races.guards import patch_lifecycle
 from tests.running import a_plan
 from tests.sessions import execute, sessions
@@ -75,13 +86,13 @@ def worker():
 
         def make(queues="default", size=10, **options):
             plan = a_plan(queues, **{"poll": 0.05, **options})
-            shelves = [Shelf(spec, size) for spec in plan.capsules]
-            held, stopped = Held(), []
+            shelves = [Shelf(spec, size) for spec in plan.queue_groups]
+            held, stopped = HeldDeliveries(), []
             loop = FetchLoop(
                 plan=plan,
                 worker=uuid.uuid4(),
                 held=held,
-                capsules=shelves,
+                queue_groups=shelves,
                 reporter=Reporter(None, held),
                 stop_run=stopped.append,
             )
@@ -385,7 +396,7 @@ def test_after_a_loss_it_beats_before_it_claims_and_stops_what_was_superseded(wo
     w = worker()
     w.settle()
     first, second, third = w.shelf.take_back()
-    lapse(first.id)
+    expire_leases(first.id)
     release(first.id)
     lifecycle.discard([second.id])
     w.session.do(w.loop.disconnect)
@@ -410,7 +421,7 @@ def test_a_reconnect_starts_again_from_floor_zero(worker):
 def test_it_releases_lapsed_leases_of_others_and_takes_them_as_suspects(worker):
     (id,) = put()
     claim()
-    lapse(id)
+    expire_leases(id)
     w = worker()
     for _ in range(3):
         w.settle()
@@ -422,7 +433,7 @@ def test_a_marked_message_never_returns_to_the_line(worker):
     (id,) = put()
     claim()
     lifecycle.discard([id])
-    lapse(id)
+    expire_leases(id)
     w = worker()
     w.settle()
     assert state(id) == "discarded"
@@ -445,7 +456,7 @@ def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(wor
     w = worker()
     w.settle()
     (old,) = w.shelf.take_back()  # it runs
-    lapse(old.id)
+    expire_leases(old.id)
     release(old.id)
     w.loop.catch_up()
     w.settle()

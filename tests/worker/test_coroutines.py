@@ -14,8 +14,8 @@ from django_pgbus import signals, task
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
 from django_pgbus.tasks.execution.executor import Executor, HandBack, Success
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.tasks.lifecycle import GaveUp, PutOff
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.processes.harness import until
@@ -71,7 +71,7 @@ def outcomes():
 
 @pytest.fixture
 def pool(outcomes):
-    executor = Executor(worker=str(uuid.uuid4()), watch=Watch())
+    executor = Executor(worker=str(uuid.uuid4()), watch=TimeoutWatch())
 
     async def run(prepared):
         outcomes.append(await executor.arun(prepared))
@@ -144,11 +144,11 @@ def test_a_failure_that_is_told_while_the_run_is_cancelled_stays_a_failure(pool,
         pool.cancel(job)
     go_on.set()
     until(lambda: not pool.pending)
-    assert [type(outcome) for outcome in outcomes] == [GaveUp]
+    assert [type(outcome) for outcome in outcomes] == [DeadLettered]
 
 
 def test_an_async_run_past_its_hard_limit_is_stuck_until_it_ends(pool, outcomes, monkeypatch):
-    monkeypatch.setattr("django_pgbus.tasks.execution.timeouts.HARD_MARGIN", 0.0)
+    monkeypatch.setattr("django_pgbus.tasks.execution.timeouts.HARD_MARGIN_SECONDS", 0.0)
     blocked = threading.Event()
     job = delivery("sleeps_for_ever")
     job.payload = '{"args": [], "kwargs": {}}'
@@ -197,7 +197,7 @@ def runs_the_next(pool, outcomes):
 def test_what_a_run_awaits_may_exit_which_is_a_failed_attempt_and_no_end_of_the_loop(pool, outcomes, announced, kind):
     put(pool, own("gathers", f'{{"args": ["{kind}"], "kwargs": {{}}}}'))
     until(lambda: not pool.pending)
-    assert [type(outcome) for outcome in outcomes] == [GaveUp]
+    assert [type(outcome) for outcome in outcomes] == [DeadLettered]
     assert f'"builtins.{kind}"' in outcomes[0].error
     assert announced == [("event loop of the async jobs", EXITS[kind])]
     assert runs_the_next(pool, outcomes)
@@ -257,7 +257,7 @@ def test_a_receiver_that_exits_leaves_a_failure_a_failure(pool, outcomes, announ
         until(lambda: not pool.pending)
     finally:
         signals.attempt_failed.disconnect(receiver)
-    assert [(type(outcome), outcome.delay) for outcome in outcomes] == [(PutOff, 9.0)]
+    assert [(type(outcome), outcome.delay) for outcome in outcomes] == [(Rescheduled, 9.0)]
     assert "ValueError: no" in outcomes[0].error
     assert ("receiver of a signal", SystemExit) in announced
     assert runs_the_next(pool, outcomes)
@@ -265,7 +265,7 @@ def test_a_receiver_that_exits_leaves_a_failure_a_failure(pool, outcomes, announ
 
 @pytest.mark.parametrize(
     ("state", "expected"),
-    [({}, PutOff), ({"attempts": 3}, GaveUp), ({"hand_back": True}, HandBack)],
+    [({}, Rescheduled), ({"attempts": 3}, DeadLettered), ({"hand_back": True}, HandBack)],
     ids=["attempts left", "attempts used up", "cancelled"],
 )
 def test_an_async_run_that_ends_without_an_outcome_is_a_failed_attempt(monkeypatch, announced, state, expected):
@@ -275,8 +275,8 @@ def test_an_async_run_that_ends_without_an_outcome_is_a_failed_attempt(monkeypat
         raise RuntimeError("can't start new thread")
 
     monkeypatch.setattr(Executor, "arun", arun)
-    (declared,) = a_plan("default").capsules
-    executor = Executor(worker="w", watch=Watch())
+    (declared,) = a_plan("default").queue_groups
+    executor = Executor(worker="w", watch=TimeoutWatch())
     group = QueueGroup(declared, executor, reported.append, lambda delivery: None, lambda: None, "test")
     job = own("three_attempts", '{"args": [], "kwargs": {}}')
     for name, value in state.items():

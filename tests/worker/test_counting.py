@@ -12,12 +12,12 @@ from django_pgbus import signals
 from django_pgbus.insights.recording import Tally
 from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.models import RunCount
-from django_pgbus.tasks.execution.executor import Done, HandBack, Superseded
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.execution.executor import Committed, HandBack, Superseded
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.worker.loops import counting
 from django_pgbus.worker.loops.completer import Completer
-from django_pgbus.worker.loops.counting import Counter, verdict_of
-from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.loops.counting import Counter, run_outcome_of
+from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests import eventful, jobs
@@ -89,7 +89,7 @@ def test_time_in_the_buffer_is_waiting_too():
     assert 0 <= delivery.confirmed_at - delivery.ready_at < 60
     delivery.started_at = delivery.confirmed_at + 50
     tally = Tally()
-    tally.add(delivery, counting.Verdict.SUCCEEDED, 0.1)
+    tally.add(delivery, counting.RunOutcome.SUCCEEDED, 0.1)
     tally.write()
     assert 50 <= RunCount.objects.get().wait_seconds < 110
 
@@ -117,7 +117,7 @@ def test_a_job_whose_hard_timeout_ended_its_process_counts_too():
     repairs = RepairLoop(DatabaseRepairs(), lambda: None)
     repairs.start()
     for _ in range(2):  # The second finds it settled.
-        held = [Holding(id, delivery.delivery, True, False)]
+        held = [HeldJob(id, delivery.delivery, True, False)]
         repairs.submit(
             Repair(ending=ExitReason.TIMED_OUT, worker=uuid.uuid4(), held=held, timed_out=TimedOut(id, 1, 12.5))
         )
@@ -147,17 +147,17 @@ ENDED = {"error": None, "ended": 0.0}
     ("one", "name"),
     [
         (outcome(Success, result="null", ended=0.0), "SUCCEEDED"),
-        (outcome(Done), "SUCCEEDED"),
-        (outcome(PutOff, reason="retry", delay=1.0, **ENDED), "FAILED"),
-        (outcome(PutOff, reason="snoozed", delay=1.0, **ENDED), "SNOOZED"),
-        (outcome(GaveUp, reason="exhausted", **ENDED), "DEAD"),
+        (outcome(Committed), "SUCCEEDED"),
+        (outcome(Rescheduled, reason="retry", delay=1.0, **ENDED), "FAILED"),
+        (outcome(Rescheduled, reason="snoozed", delay=1.0, **ENDED), "SNOOZED"),
+        (outcome(DeadLettered, reason="exhausted", **ENDED), "DEAD"),
         (outcome(Superseded), "SUPERSEDED"),
         (outcome(HandBack), "HANDED_BACK"),
     ],
     ids=lambda value: value if isinstance(value, str) else type(value).__name__,
 )
 def test_what_an_outcome_counts_as(one, name):
-    assert verdict_of(one).name == name
+    assert run_outcome_of(one).name == name
 
 
 @pytest.fixture

@@ -62,14 +62,14 @@ KEY = row("uniqueness_keys", "key, name, message_id, strategy, queue", "'k', '',
 @pytest.mark.parametrize(
     ("make", "name"),
     [
-        (DELAYED, "let go on what waits"),
-        (PARKED, "let go on what waits"),
-        (a_slot, "let go on what waits"),
-        (a_slot, "free slots of jobs that are nowhere"),
-        (KEY, "free keys of jobs that are nowhere"),
-        (KEY, "free keys of batches that are nowhere"),
+        (DELAYED, "promote waiting jobs"),
+        (PARKED, "promote waiting jobs"),
+        (a_slot, "promote waiting jobs"),
+        (a_slot, "free orphaned slots"),
+        (KEY, "free orphaned job keys"),
+        (KEY, "free orphaned batch keys"),
         (a_batch, "finish batches"),
-        (row("streams", "name, partition_size", "'swept', 1000"), "make partitions ahead"),
+        (row("streams", "name, partition_size", "'swept', 1000"), "create upcoming partitions"),
     ],
 )
 def test_a_sweep_runs_once_there_is_a_row_of_its_kind(make, name):
@@ -99,5 +99,5 @@ def test_an_idle_dispatcher_asks_little(monkeypatch, django_assert_max_num_queri
 
 def test_all_unused_semaphores_are_forgotten_without_waiting_for_the_next_time():
     execute("INSERT INTO pgbus_semaphores (key, capacity) SELECT 'order-' || n, 1 FROM generate_series(1, 2500) AS n")
-    one = a_dispatcher([sweep for sweep in SWEEPS if sweep.name == "forget unused semaphores"])
+    one = a_dispatcher([sweep for sweep in SWEEPS if sweep.name == "delete unused semaphores"])
     until(lambda: (one.work(), not execute("SELECT 1 FROM pgbus_semaphores LIMIT 1"))[1])

@@ -102,7 +102,7 @@ def test_a_listener_that_a_pooler_has_made_deaf_is_a_warning(healthy, monkeypatc
         self._session.execute("UNLISTEN *")
 
     monkeypatch.setattr(Listener, "open", open_and_lose)
-    monkeypatch.setattr("django_pgbus.postgres.listen.SELF_TEST_WAIT", 0.05)
+    monkeypatch.setattr("django_pgbus.postgres.listen.SELF_TEST_SECONDS", 0.05)
 
     found = complaint("notifications", "default")
     assert found.grade is Grade.WARN
@@ -111,7 +111,7 @@ def test_a_listener_that_a_pooler_has_made_deaf_is_a_warning(healthy, monkeypatc
 
 @pytest.mark.django_db(transaction=True, databases=["default", "other"])
 def test_an_alias_for_notifications_that_is_another_database_fails(monkeypatch):
-    monkeypatch.setattr(server, "SELF_TEST_WAIT", 0.2)
+    monkeypatch.setattr(server, "SELF_TEST_SECONDS", 0.2)
     with override_settings(PGBUS={"DATABASE": "default", "LISTEN_DATABASE": "other"}):
         found = complaint("notifications", "other")
 

@@ -18,7 +18,7 @@ from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.models import Cursor, EntryException, RangeLease, Worker
 from django_pgbus.streams import groups
 from tests.sessions import execute, until
-from tests.streams.following import Claimer, a_group, a_stream, nothing, nothing_declared
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
 from tests.worker.doctors import findings
 
 Look = Callable[..., list[tuple[str, str]]]
@@ -44,7 +44,7 @@ def look(transactional_db: None) -> Iterator[Look]:
             Worker.objects.create(**WORKER, id=uuid.uuid4(), streams=follows)
         return [(one.grade, f"{one.text} | {one.remedy}") for one in findings("streams")]
 
-    with nothing_declared():
+    with empty_registries():
         yield found
 
 
@@ -123,7 +123,7 @@ def test_a_group_that_refuses_is_named_with_the_way_out(look: Look) -> None:
 
 def test_a_group_that_no_code_declares_is_named(look: Look) -> None:
     a_stream()
-    with nothing_declared():
+    with empty_registries():
         a_group(group="gone")
     grade, said = only(look(), "ledger/gone")
     assert grade == Grade.WARN
@@ -153,7 +153,7 @@ def test_a_stream_that_is_read_and_that_nobody_declares_is_named(look: Look) -> 
 
 
 def test_of_many_groups_the_first_are_looked_at_and_that_is_said(look: Look, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.streams.stats.OF_EACH", 1)
+    monkeypatch.setattr("django_pgbus.streams.stats.OVERVIEW_GROUPS_PER_STREAM", 1)
     a_stream()
     for name in ("mail", "totals"):
         a_group(group=name)
@@ -238,7 +238,7 @@ def repair(*arguments: str) -> str:
 @pytest.fixture
 def refusing(transactional_db: None) -> Iterator[Claimer]:
     """A group that has claimed 2 of 3 entries, and belongs to another log now."""
-    with nothing_declared():
+    with empty_registries():
         a_stream(entries=3)
         a_group()
         claimer = claim(limit=2)

@@ -28,7 +28,7 @@ def test_autovacuum_that_is_off_for_a_table_fails(healthy, options):
 
 
 def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
-    monkeypatch.setattr(vacuum, "MANY_DEAD", 100)
+    monkeypatch.setattr(vacuum, "DEAD_ROWS_THRESHOLD", 100)
     execute("VACUUM pgbus_levels")
     execute("ALTER TABLE pgbus_levels SET (autovacuum_enabled = false)")
     try:
@@ -55,7 +55,7 @@ def test_pages_without_room_for_updates_are_named(healthy):
 
 @pytest.fixture
 def impatient(monkeypatch):
-    monkeypatch.setattr(vacuum, "OLD", -1.0)
+    monkeypatch.setattr(vacuum, "MAX_TRANSACTION_AGE_SECONDS", -1.0)
 
 
 def test_an_old_transaction_and_its_snapshot_are_named(healthy, impatient):

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
-from django_pgbus.worker.supervisor.child_state import Ledger
+from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import MAX_ITERATION_SECONDS, HealthServer, SupervisorStatus
 
 FINE = SupervisorStatus(not_live=[], not_ready=[], processes=[])
@@ -45,10 +45,10 @@ def ask(server, path, method="GET"):
 def slot(state=None, *, stalled=False, failures=0, heard=0.0):
     child = None
     if state is not None:
-        ledger = Ledger()
+        ledger = ChildState()
         if state:
             ledger.enter(("state", state))
-        child = SimpleNamespace(ledger=ledger, pid=7, reported_at=time.monotonic() - heard)
+        child = SimpleNamespace(reported=ledger, pid=7, reported_at=time.monotonic() - heard)
     return SimpleNamespace(name="w", child=child, failures=failures, watchdog=SimpleNamespace(stalled=stalled))
 
 

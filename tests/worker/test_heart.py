@@ -11,11 +11,11 @@ from django.db import OperationalError, connections
 
 from django_pgbus.models import Worker
 from django_pgbus.queues import heartbeat
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
-from tests.line import COMMITTED, LEASE, claim, hand_back, leased_for, long_up, put  # noqa: F401
+from tests.line import COMMITTED, LEASE, claim, hand_back, leased_for, long_server_uptime, put  # noqa: F401
 from tests.running import a_plan
 from tests.sessions import execute, sessions
 
@@ -32,7 +32,7 @@ def hearts():
 
         def make(**options):
             told = SimpleNamespace(superseded=[], discarded=[], beaten=[])
-            held = Held()
+            held = HeldDeliveries()
             heart = HeartbeatLoop(
                 plan=a_plan(**{"lease": LEASE, "beat": LEASE / 3, **options}),
                 worker=uuid.uuid4(),
@@ -72,12 +72,12 @@ def test_an_idle_beat_writes_its_own_row_and_nothing_else(hearts):
     sent = []
     one.heart._connection.execute_wrappers.append(lambda run, *args: sent.append(args[0]) or run(*args))
     one.beat()
-    assert sent == [sql.BEAT.sql], "as the dispatcher too"
+    assert sent == [sql.HEARTBEAT.sql], "as the dispatcher too"
     one.heart.is_dispatcher = False
     execute("UPDATE pgbus_election SET worker = gen_random_uuid()")
     sent.clear()
     one.beat()
-    assert sent == [sql.BEAT.sql]
+    assert sent == [sql.HEARTBEAT.sql]
 
 
 def test_it_tells_of_what_was_superseded_and_of_what_is_to_be_discarded_once(hearts):
@@ -129,7 +129,7 @@ def test_no_statement_of_it_takes_longer_than_half_a_beat(hearts):
 
     def look(held, lease):
         limits.extend(execute("SELECT current_setting('statement_timeout')")[0])
-        return heartbeat.Beat()
+        return heartbeat.RenewalResult()
 
     real, heartbeat.renew = heartbeat.renew, look
     try:
@@ -154,8 +154,8 @@ def test_two_that_run_at_the_same_time_and_one_is_elected(hearts):
     term = {"office": "dispatcher", "term": "10 s"}
     with sessions(2) as (one, two):
         one.open()
-        assert len(one.do(sql.RUN_FOR_OFFICE.rows, worker=uuid.uuid4(), **term)) == 1
-        late = two.begin(sql.RUN_FOR_OFFICE.rows, worker=uuid.uuid4(), **term)
+        assert len(one.do(sql.ACQUIRE_LEADERSHIP.rows, worker=uuid.uuid4(), **term)) == 1
+        late = two.begin(sql.ACQUIRE_LEADERSHIP.rows, worker=uuid.uuid4(), **term)
         two.wait_until_blocked()
         one.commit()
         assert late.result(20) == []
@@ -172,13 +172,13 @@ def test_the_dispatcher_renews_its_term_with_its_beat(hearts):
 
 def test_a_late_beat_does_not_take_back_the_term_that_another_is_taking():
     old, new = uuid.uuid4(), uuid.uuid4()
-    sql.RUN_FOR_OFFICE.rows(office="dispatcher", worker=old, term="-1 s")
+    sql.ACQUIRE_LEADERSHIP.rows(office="dispatcher", worker=old, term="-1 s")
     told = dict.fromkeys(("name", "host", "version", "queues", "streams"), "") | {"state": "running", "listening": True}
     counted = dict.fromkeys(("pid", "capacity", "running", "superseded"), 1)
     with sessions(2) as (one, two):
         one.open()
-        assert one.do(sql.RUN_FOR_OFFICE.rows, office="dispatcher", worker=new, term="10 s")
-        late = two.begin(sql.BEAT.row, id=old, supervisor=None, lease="10 s", **told, **counted)
+        assert one.do(sql.ACQUIRE_LEADERSHIP.rows, office="dispatcher", worker=new, term="10 s")
+        late = two.begin(sql.HEARTBEAT.row, id=old, supervisor=None, lease="10 s", **told, **counted)
         two.wait_until_blocked()
         one.commit()
         assert not late.result(20).is_dispatcher

@@ -12,7 +12,7 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.diagnostics import problems
-from django_pgbus.diagnostics.health import Status, verdict
+from django_pgbus.diagnostics.health import Status, health_report
 from django_pgbus.models import Election, StreamLog, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.tasks import lifecycle
@@ -85,7 +85,7 @@ def a_dead_entry() -> None:
 
 def told_by_both(client: Client) -> tuple[str, str]:
     found = client.get(reverse("admin:app_list", args=["pgbus"]))
-    return " ".join(verdict().reasons), " ".join(str(warning["text"]) for warning in found.context["warnings"])
+    return " ".join(health_report().reasons), " ".join(str(warning["text"]) for warning in found.context["warnings"])
 
 
 def test_all_is_well_to_both(admin_client: Client) -> None:
@@ -119,7 +119,7 @@ def test_each_hindrance_is_told_by_both(
     of_the_verdict, of_the_overview = told_by_both(admin_client)
     assert said in of_the_verdict
     assert shown in of_the_overview
-    assert verdict().status is not Status.OK
+    assert health_report().status is not Status.OK
 
 
 @pytest.mark.parametrize(("seconds", "long"), [(299.0, False), (301.0, True)])

@@ -10,7 +10,7 @@ from unittest import mock
 import pytest
 from django.db import connection, connections, transaction
 
-from django_pgbus.worker.isolation.cleanup import tidy
+from django_pgbus.worker.isolation.cleanup import reset_thread
 from tests.line import COMMITTED
 
 pytestmark = COMMITTED
@@ -19,9 +19,9 @@ pytestmark = COMMITTED
 def in_a_thread(job: Callable[[], Any], *, idle: bool = False) -> tuple[Any, Any]:
     """Return what a job returns in a fresh thread, and that thread's connection once it is tidied up."""
     with ThreadPoolExecutor(1) as thread:
-        thread.submit(tidy, idle=False).result(30)
+        thread.submit(reset_thread, idle=False).result(30)
         left = thread.submit(job).result(30)
-        thread.submit(tidy, idle=idle).result(30)
+        thread.submit(reset_thread, idle=idle).result(30)
         after = thread.submit(lambda: connections["default"]).result(30)
         thread.submit(connections.close_all).result(30)
     return left, after

@@ -18,8 +18,8 @@ from django_pgbus import enqueue_many, task
 from django_pgbus.streams import logs
 from tests.line import COMMITTED
 from tests.running import a_worker, run_burst
-from tests.sessions import PATIENCE, execute, until
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.streams.following import a_group, a_stream, empty_registries
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 
@@ -50,13 +50,13 @@ def _fresh():
         connections["default"].close()
         del connections["default"]
 
-    SyncToAsync.single_thread_executor.submit(forget_connection).result(PATIENCE)
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
     for each in (seen, kept, first_is_waiting, second_has_run):
         each.clear()
     with ThreadPoolExecutor(1) as shared.executor:
         yield
-        shared.executor.submit(connections.close_all).result(PATIENCE)
-    SyncToAsync.single_thread_executor.submit(forget_connection).result(PATIENCE)
+        shared.executor.submit(connections.close_all).result(TIMEOUT_SECONDS)
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
 
 
 @pytest.fixture
@@ -85,7 +85,7 @@ def configure(monkeypatch):
 def _each_lifetime(request, configure):
     if request.param == "pool":
         pytest.importorskip("psycopg_pool")
-    pool = request.param == "pool" and {"min_size": 1, "max_size": 1, "timeout": PATIENCE}
+    pool = request.param == "pool" and {"min_size": 1, "max_size": 1, "timeout": TIMEOUT_SECONDS}
     options = {**connection.settings_dict["OPTIONS"], "pool": pool}
     configure(CONN_MAX_AGE=600 if request.param.endswith("600") else 0, OPTIONS=options)
 
@@ -133,20 +133,20 @@ def does(*steps):
 @task(max_attempts=1)
 def delegates(*steps):
     for step in steps:
-        shared.executor.submit(do, step).result(PATIENCE)
+        shared.executor.submit(do, step).result(TIMEOUT_SECONDS)
 
 
 @task(max_attempts=1)
 async def runs_first(before, after):
     await sync_to_async(do)(before)
     first_is_waiting.set()
-    await asyncio.to_thread(second_has_run.wait, PATIENCE)
+    await asyncio.to_thread(second_has_run.wait, TIMEOUT_SECONDS)
     await sync_to_async(do)(after)
 
 
 @task(max_attempts=1)
 async def runs_second(step):
-    await asyncio.to_thread(first_is_waiting.wait, PATIENCE)
+    await asyncio.to_thread(first_is_waiting.wait, TIMEOUT_SECONDS)
     await sync_to_async(do)(step)
     second_has_run.set()
 
@@ -283,7 +283,7 @@ async def handles_async(entry):
 
 @pytest.mark.parametrize("handler", [handles, handles_async])
 def test_session_state_does_not_reach_the_next_entry_of_a_stream(handler):
-    with nothing_declared():
+    with empty_registries():
         logs.forget()
         a_stream(entries=2)
         a_group(handler)

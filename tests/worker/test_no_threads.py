@@ -12,14 +12,14 @@ import pytest
 
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
 from tests.line import COMMITTED, claim_one, make_due, state
 from tests.running import a_worker
-from tests.sessions import PATIENCE, until
+from tests.sessions import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 
@@ -40,14 +40,14 @@ def refused(name):
 
 def test_a_sync_job_stays_in_the_buffer_and_it_is_said_once(monkeypatch):
     ran, said = threading.Event(), []
-    monkeypatch.setattr(threads, "announce", lambda part, error: said.append(error))
+    monkeypatch.setattr(threads, "report_error", lambda part, error: said.append(error))
     pool = threads.ThreadPool(1, lambda delivery: ran.set(), "scarce")
     with refused("scarce"):
         pool.put([SimpleNamespace(id=1)])
         pool.wake_if_stalled()
     assert (pool.busy, pool.buffered, len(said)) == (0, 1, 1)
     pool.wake_if_stalled()
-    assert ran.wait(PATIENCE)
+    assert ran.wait(TIMEOUT_SECONDS)
 
 
 @pytest.mark.extended
@@ -65,7 +65,7 @@ def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
 
 def test_a_capsule_without_its_loop_leaves_the_line_to_others():
     jobs.anote.enqueue(1)
-    executor = Executor(worker="w", watch=Watch())
+    executor = Executor(worker="w", watch=TimeoutWatch())
     group = QueueGroup(SimpleNamespace(threads=2), executor, [].append, [].append, lambda: None, "scarce")
     assert group.capacity()
     with refused("-async"):
@@ -75,11 +75,11 @@ def test_a_capsule_without_its_loop_leaves_the_line_to_others():
 
 def test_a_range_is_not_held_so_its_lease_lapses(monkeypatch):
     ended = threading.Event()
-    runner = GroupRunner(SimpleNamespace(name="scarce"), Watch(), lambda: None, ended.set)
+    runner = GroupRunner(SimpleNamespace(name="scarce"), TimeoutWatch(), lambda: None, ended.set)
     monkeypatch.setattr(runner, "_handle", lambda job: None)
     with refused("scarce"), pytest.raises(RuntimeError):
         runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
     assert (runner.held(), runner.busy) == ([], False)
     runner.put(WorkItem(mock.Mock(holds=[], confirmed_at=time.monotonic(), lasts=30.0)))
     runner.end()
-    assert ended.wait(PATIENCE)
+    assert ended.wait(TIMEOUT_SECONDS)

@@ -12,21 +12,21 @@ from django.test import override_settings
 from django_pgbus import task
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.worker import options
-from django_pgbus.worker.config import Capsule, ProcessPlan, WorkerPlan, make_plan, parse_queues
+from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec, WorkerPlan, make_plan, parse_queues
 from tests.jobs import noop
 
 
 def process_plan(**given):
     plan = {"database": "default", "lease": 30.0, "beat": 10.0, "poll": 1.0, "grace": 30.0}
-    return ProcessPlan(**{"capsules": parse_queues("*", threads=10), **plan, **given})
+    return ProcessPlan(**{"queue_groups": parse_queues("*", threads=10), **plan, **given})
 
 
 def test_capsules_are_declared_with_their_threads():
     assert parse_queues(" default, mail : 10; critical: 5 ;", threads=3) == (
-        Capsule(queues=("default", "mail"), threads=10),
-        Capsule(queues=("critical",), threads=5),
+        QueueGroupSpec(queues=("default", "mail"), threads=10),
+        QueueGroupSpec(queues=("critical",), threads=5),
     )
-    assert parse_queues("*", threads=3) == (Capsule(queues=("*",), threads=3),)
+    assert parse_queues("*", threads=3) == (QueueGroupSpec(queues=("*",), threads=3),)
 
 
 def test_a_capsule_serves_names_prefixes_and_all():
@@ -139,10 +139,10 @@ def test_no_queue_of_tasks_begins_with_an_at(name):
     "text", ["default,mail: 10; critical: 5", "*: 3", "mail_*,*,!reports: 20", "a b: 1", "*,@*,!@mail_*: 2; @mail_*: 1"]
 )
 def test_a_plan_reads_back_what_it_prints(text):
-    plan = process_plan(capsules=parse_queues(text, threads=7))
+    plan = process_plan(queue_groups=parse_queues(text, threads=7))
 
     assert plan.queues_text == text
-    assert parse_queues(plan.queues_text, threads=1) == plan.capsules
+    assert parse_queues(plan.queues_text, threads=1) == plan.queue_groups
 
 
 @pytest.mark.parametrize(
@@ -190,7 +190,7 @@ def test_what_cannot_be_meant_is_refused_with_a_sentence(text, sentence):
         ({"grace": math.nan}, "grace must be a finite number of at least 0"),
         ({"poll": math.inf}, "poll must be a finite number"),
         ({"max_jobs": 0}, "max jobs must be a finite number of at least 1"),
-        ({"capsules": ()}, "at least one queue"),
+        ({"queue_groups": ()}, "at least one queue"),
     ],
 )
 def test_a_plan_that_cannot_work_is_refused(given, sentence):
@@ -218,7 +218,7 @@ def test_patterns_that_match_no_group_are_found():
 
 
 def test_a_plan_crosses_a_pipe():
-    plan = process_plan(capsules=parse_queues("a: 1; *, !b: 2", threads=1), max_memory=1 << 30)
+    plan = process_plan(queue_groups=parse_queues("a: 1; *, !b: 2", threads=1), max_memory=1 << 30)
 
     assert pickle.loads(pickle.dumps(plan)) == plan
     assert plan.threads == 3

@@ -13,7 +13,7 @@ from django.utils import timezone
 from django_pgbus.queues import sweeps
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.worker import sql as worker_sql
-from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests.constrained import enqueue, one, parked
@@ -60,9 +60,9 @@ def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_att
         repairs,
         ExitReason.DIED,
         [
-            Holding(started.id, 1, True, False),
-            Holding(buffered.id, 1, False, False),
-            Holding(superseded.id, 8, True, False),
+            HeldJob(started.id, 1, True, False),
+            HeldJob(buffered.id, 1, False, False),
+            HeldJob(superseded.id, 8, True, False),
         ],
     )
 
@@ -77,7 +77,7 @@ def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_att
 def test_jobs_of_a_stopped_process_go_back_without_an_attempt(repairs):
     job = leased()
 
-    make(repairs, ExitReason.STOPPED, [Holding(job.id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [HeldJob(job.id, 1, True, False)])
 
     job.refresh_from_db()
     assert (job.suspect, job.attempts, job.leased_until, job.delivery) == (False, 0, None, 2)
@@ -104,7 +104,7 @@ def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
     make(
         repairs,
         ExitReason.TIMED_OUT,
-        [Holding(stuck.id, 1, True, False), Holding(other.id, 1, True, False)],
+        [HeldJob(stuck.id, 1, True, False), HeldJob(other.id, 1, True, False)],
         timed_out=TimedOut(stuck.id, 5, 7.0),
     )
 
@@ -116,7 +116,7 @@ def test_a_hard_timeout_is_a_failed_attempt_of_its_job_alone(repairs):
 
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_between_repairs_no_connection_is_held(repairs):
-    make(repairs, ExitReason.STOPPED, [Holding(leased().id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [HeldJob(leased().id, 1, True, False)])
     deadline = time.monotonic() + 10
     while True:
         with connection.cursor() as cursor:
@@ -129,13 +129,13 @@ def test_between_repairs_no_connection_is_held(repairs):
 
 @pytest.mark.needs_session("it knows sessions by their names")
 def test_a_connection_that_was_cut_is_opened_anew(repairs):
-    make(repairs, ExitReason.STOPPED, [Holding(leased().id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [HeldJob(leased().id, 1, True, False)])
     job = leased()
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pgbus supervisor'"
         )
-    make(repairs, ExitReason.STOPPED, [Holding(job.id, 1, True, False)])
+    make(repairs, ExitReason.STOPPED, [HeldJob(job.id, 1, True, False)])
     job.refresh_from_db()
     assert job.leased_until is None
 
@@ -152,6 +152,6 @@ def test_who_waits_for_what_a_dead_process_freed_is_let_in_at_once(repairs, monk
 
 def test_a_dead_dispatcher_makes_way_at_once(repairs):
     dead, other = uuid.uuid4(), uuid.uuid4()
-    worker_sql.RUN_FOR_OFFICE.rows(office="dispatcher", worker=dead, term="1 hour")
+    worker_sql.ACQUIRE_LEADERSHIP.rows(office="dispatcher", worker=dead, term="1 hour")
     make(repairs, ExitReason.DIED, [], worker=dead)
-    assert worker_sql.RUN_FOR_OFFICE.rows(office="dispatcher", worker=other, term="1 hour")
+    assert worker_sql.ACQUIRE_LEADERSHIP.rows(office="dispatcher", worker=other, term="1 hour")

@@ -12,7 +12,7 @@ import pytest
 
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.reports import HEADER, ReportReader, Reports
-from django_pgbus.worker.supervisor.child_state import Holding, Ledger, TimedOut
+from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def pipe():
 
 
 def entered(*messages):
-    ledger = Ledger()
+    ledger = ChildState()
     for message in messages:
         ledger.enter(message)
     return ledger
@@ -89,7 +89,7 @@ def test_the_books_say_what_is_held():
         ("state", {"state": "running"}),
         ("something new", None),
     )
-    assert ledger.held() == [Holding(1, 5, True, False), Holding(3, 1, False, False)]
+    assert ledger.held() == [HeldJob(1, 5, True, False), HeldJob(3, 1, False, False)]
     assert ledger.running == [1]
     assert (ledger.done, ledger.phase, len(ledger)) == (1, "running", 2)
 
@@ -101,14 +101,14 @@ def test_a_start_told_after_the_end_is_none():
         ("started", [1]),
         ("claimed", {None: [(1, 2, False, None)]}),
     )
-    assert ledger.held() == [Holding(1, 2, False, False)]
+    assert ledger.held() == [HeldJob(1, 2, False, False)]
 
 
 def test_a_job_claimed_again_has_not_started_yet():
     ledger = entered(
         ("claimed", {None: [(1, 1, False, None)]}), ("started", [1]), ("claimed", {None: [(1, 2, True, None)]})
     )
-    assert ledger.held() == [Holding(1, 2, False, True)]
+    assert ledger.held() == [HeldJob(1, 2, False, True)]
 
 
 def test_a_hard_timeout_is_told_with_or_without_its_limit():
@@ -116,13 +116,13 @@ def test_a_hard_timeout_is_told_with_or_without_its_limit():
 
 
 def test_the_timeout_of_a_stream_handler_names_no_job():
-    state = Ledger()
+    state = ChildState()
     Reporter(SimpleNamespace(send=state.enter), None).timed_out(object())
     assert state.timed_out == TimedOut(0, None, 0.0, None)
 
 
 def test_bookkeeping_is_cheap():
-    ledger = Ledger()
+    ledger = ChildState()
     began = time.process_time()
     for first in range(0, 20_000, 100):
         ids = list(range(first, first + 100))

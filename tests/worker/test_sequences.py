@@ -117,7 +117,7 @@ def empty_database():
     tables = [model._meta.db_table for model in apps.get_app_config("pgbus").get_models()]
     with connection.cursor() as cursor:
         cursor.execute("; ".join(f"DELETE FROM {table}" for table in tables))
-    logs.drop_left_behind()
+    logs.drop_orphaned_tables()
     execute("SELECT setval('pgbus_task_id', 1, false)")
 
 

@@ -60,7 +60,7 @@ def test_other_statements_are_not():
 def test_the_statements_that_jobs_run_for_pgbus_cost_no_reconnect(package):
     modules = [module for name, module in sys.modules.copy().items() if name.startswith(f"django_pgbus.{package}.")]
     found = {name: value for module in modules for name, value in vars(module).items() if type(value) is Statement}
-    for maintenance in ("SET_PATIENCE", "TRY_RETENTION_SESSION_LOCK"):
+    for maintenance in ("SET_LOCK_TIMEOUT", "TRY_RETENTION_SESSION_LOCK"):
         found.pop(maintenance, None)
     assert found
     assert [name for name, statement in found.items() if changes_session(statement.sql)] == []

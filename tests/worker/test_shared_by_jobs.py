@@ -17,10 +17,10 @@ from django.db import connection, connections
 
 from django_pgbus.postgres import cleanup
 from django_pgbus.tasks.execution import programs
-from django_pgbus.tasks.execution.scope import Scope, here
+from django_pgbus.tasks.execution.scope import Scope, thread_state
 from django_pgbus.worker.isolation import helper_threads, interception
 from tests.line import COMMITTED
-from tests.sessions import PATIENCE, execute, until
+from tests.sessions import TIMEOUT_SECONDS, execute, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]
 
@@ -28,11 +28,11 @@ pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps n
 @contextlib.contextmanager
 def a_job():
     interception.install()
-    scope = here.scope = Scope(threading.current_thread())
+    scope = thread_state.scope = Scope(threading.current_thread())
     try:
         yield scope
     finally:
-        here.scope = None
+        thread_state.scope = None
         scope.finish()
         helper_threads.release(scope)
         helper_threads.sweep(idle=False)
@@ -42,7 +42,7 @@ def a_job():
 def executor():
     with ThreadPoolExecutor(1) as executor:
         yield executor
-        executor.submit(connections.close_all).result(PATIENCE)
+        executor.submit(connections.close_all).result(TIMEOUT_SECONDS)
 
 
 @pytest.mark.parametrize("daemon", [True, None])
@@ -57,19 +57,19 @@ def test_a_background_loop_keeps_its_session_between_calls(executor, daemon):
         thread.start()
     try:
         with a_job():
-            assert asyncio.run_coroutine_threadsafe(select_and_look(), loop).result(PATIENCE) == [("acme",)]
+            assert asyncio.run_coroutine_threadsafe(select_and_look(), loop).result(TIMEOUT_SECONDS) == [("acme",)]
     finally:
         loop.call_soon_threadsafe(loop.stop)
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT_SECONDS)
         loop.close()
 
 
 def test_a_stopped_job_leaves_a_shared_process_pool_alone():
     with ProcessPoolExecutor(1, mp_context=multiprocessing.get_context("spawn")) as pool:
         with a_job() as scope:
-            pid = pool.submit(os.getpid).result(PATIENCE)
+            pid = pool.submit(os.getpid).result(TIMEOUT_SECONDS)
             scope.stop()
-        assert pool.submit(os.getpid).result(PATIENCE) == pid
+        assert pool.submit(os.getpid).result(TIMEOUT_SECONDS) == pid
 
 
 def test_a_process_pool_of_a_module_that_the_job_imported_is_shared(tmp_path):
@@ -78,10 +78,10 @@ def test_a_process_pool_of_a_module_that_the_job_imported_is_shared(tmp_path):
     with a_job() as scope:
         names = {"Executor": ProcessPoolExecutor, "context": multiprocessing.get_context("spawn")}
         pool = runpy.run_path(str(module), names)["pool"]
-        pid = pool.submit(os.getpid).result(PATIENCE)
+        pid = pool.submit(os.getpid).result(TIMEOUT_SECONDS)
         scope.stop()
     with pool:
-        assert pool.submit(os.getpid).result(PATIENCE) == pid
+        assert pool.submit(os.getpid).result(TIMEOUT_SECONDS) == pid
 
 
 @pytest.mark.parametrize("by_attribute", [False, True])
@@ -102,7 +102,7 @@ def test_a_stopped_job_leaves_the_statement_of_a_daemon_thread_alone(by_attribut
             scope.stop()
     finally:
         execute("SELECT pg_advisory_unlock(4712)")
-    thread.join(PATIENCE)
+    thread.join(TIMEOUT_SECONDS)
     assert rows == [(1,)]
 
 
@@ -142,12 +142,12 @@ def test_a_streamed_statement_counts_as_a_change(executor):
         return cleanup.is_changed(connections["default"])
 
     with a_job():
-        assert executor.submit(stream).result(PATIENCE)
+        assert executor.submit(stream).result(TIMEOUT_SECONDS)
 
 
 def test_a_session_that_was_opened_outside_a_job_is_reset(executor):
     look = "SELECT current_setting('search_path')"
-    before = executor.submit(execute, look).result(PATIENCE)
+    before = executor.submit(execute, look).result(TIMEOUT_SECONDS)
     with a_job():
-        executor.submit(execute, "SET search_path TO acme").result(PATIENCE)
-    assert executor.submit(execute, look).result(PATIENCE) == before
+        executor.submit(execute, "SET search_path TO acme").result(TIMEOUT_SECONDS)
+    assert executor.submit(execute, look).result(TIMEOUT_SECONDS) == before

@@ -9,10 +9,10 @@ from types import SimpleNamespace
 import pytest
 
 from django_pgbus.queues import proxy_renewals
-from django_pgbus.tasks.execution.timeouts import HARD_MARGIN, Watch
+from django_pgbus.tasks.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.vitals import Vitals
-from django_pgbus.worker.supervisor.child_state import Holding, Ledger, TimedOut
+from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
 from django_pgbus.worker.supervisor.lease_renewal import Prober
 
 from .test_supervisor import _light_children, eventually, running  # noqa: F401
@@ -35,12 +35,12 @@ def vitals():
     ids=["busy", "cut off", "frozen", "heartbeat on time"],
 )
 def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
-    ledger = Ledger()
+    ledger = ChildState()
     ledger.enter(("claimed", {None: [(1, 1, False, None)]}))
     child = SimpleNamespace(
         id=None,
         heartbeat_at=beaten,
-        ledger=ledger,
+        reported=ledger,
         held=ledger.held,
         probe=lambda: None,
         has_echoed=lambda: echoes,
@@ -67,7 +67,7 @@ def test_renewals_count_only_without_a_gap(vitals, monkeypatch, renewed_at, expe
 
 
 def test_a_hard_limit_is_published_while_its_run_lasts(vitals):
-    watch, later = Watch(vitals), time.monotonic() + 1000
+    watch, later = TimeoutWatch(vitals), time.monotonic() + 1000
     watch.arm(Run(), 100)
     with watch.awaiting(Run(), 100, lambda: None):
         assert (len(vitals.overdue(time.monotonic())), len(vitals.overdue(later))) == (0, 2)
@@ -76,16 +76,16 @@ def test_a_hard_limit_is_published_while_its_run_lasts(vitals):
 
 
 def test_a_run_gets_its_margin_once_more_after_the_process_stood_still(vitals):
-    watch, run, back = Watch(vitals), Run(), time.monotonic() + 1000
+    watch, run, back = TimeoutWatch(vitals), Run(), time.monotonic() + 1000
     with watch.awaiting(run, 1, lambda: None):
         watch.reprieve(back)
         assert (watch.interrupt(back), vitals.overdue(back)) == ([], set())
-        watch.reprieve(back + HARD_MARGIN)
-        assert watch.interrupt(back + HARD_MARGIN) == [run]
+        watch.reprieve(back + HARD_MARGIN_SECONDS)
+        assert watch.interrupt(back + HARD_MARGIN_SECONDS) == [run]
 
 
 def test_the_supervisor_learns_the_token_and_constraint_of_each_claim():
-    level, ledger = SimpleNamespace(suspect=False), Ledger()
+    level, ledger = SimpleNamespace(suspect=False), ChildState()
     claims = [(1000, None, None), (1000, "{}", None), (1000, None, None), (2000, "{}", "an event"), (2000, None, None)]
     Reporter(SimpleNamespace(send=ledger.enter), None).claimed(
         SimpleNamespace(id=id, delivery=1, level=level, claimed_at=at, constraints=constraints, event=event)
@@ -96,7 +96,7 @@ def test_the_supervisor_learns_the_token_and_constraint_of_each_claim():
 
 
 def test_the_timeout_of_an_old_run_does_not_fail_a_new_job_with_the_same_id():
-    held = Holding(1, 1, started=True, suspect=False, claimed_at=2000)
+    held = HeldJob(1, 1, started=True, suspect=False, claimed_at=2000)
     assert [TimedOut(1, claimed_at=claimed_at).is_of(held) for claimed_at in (1000, 2000)] == [False, True]
 
 

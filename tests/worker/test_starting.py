@@ -18,9 +18,9 @@ from django.test import override_settings
 from django_pgbus import signals
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.worker import django_setup, migration_wait, options, run, under_test
-from django_pgbus.worker.shutdown import Demands, ShutdownStage
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import start_failures
-from django_pgbus.worker.supervisor.child_state import Ledger
+from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
 from tests.line import COMMITTED
 from tests.sessions import execute
@@ -30,7 +30,7 @@ from tests.worker.test_health import FINE, slot
 @pytest.fixture
 def wishes(monkeypatch):
     monkeypatch.setattr(migration_wait, "POLL_SECONDS", 0.01)
-    demands = Demands()
+    demands = ShutdownRequests()
     yield demands
     demands.close()
 
@@ -106,7 +106,7 @@ def test_a_role_without_privileges_is_refused(monkeypatch, wishes):
 
 
 def ledger(*, started=False, error=None, away=False):
-    books = Ledger()
+    books = ChildState()
     books.enter(("state", {"state": "running" if started else "starting"}))
     books.start_error = error and (error, away)
     return books
@@ -179,7 +179,7 @@ def many_open_files():
 
 @COMMITTED
 def test_waiting_works_on_descriptors_above_1023(many_open_files):
-    demands, listener = Demands(), Listener()
+    demands, listener = ShutdownRequests(), Listener()
     try:
         listener.open()
         demands.ask(ShutdownStage.DRAIN)

@@ -22,12 +22,12 @@ from django_pgbus.models import EntryException
 from django_pgbus.streams import logs
 from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.executor import Executor, HandBack, Superseded
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.line import COMMITTED
 from tests.running import a_plan, a_worker
-from tests.sessions import PATIENCE, execute, until
-from tests.streams.following import a_group, a_stream, nothing_declared
+from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.streams.following import a_group, a_stream, empty_registries
 from tests.worker.test_coroutines import delivery
 
 pytestmark = [COMMITTED, pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="reads /proc")]
@@ -42,7 +42,7 @@ def _folder(tmp_path, monkeypatch):
     yield
     for name in ("stopped", "other"):
         end(name)
-    SyncToAsync.single_thread_executor.submit(connections.close_all).result(PATIENCE)
+    SyncToAsync.single_thread_executor.submit(connections.close_all).result(TIMEOUT_SECONDS)
 
 
 def script(name):
@@ -162,11 +162,11 @@ def cleans_up(what, name):
 @pytest.fixture
 def worker():
     """Yield a capsule that records, with each outcome, what its job still had running."""
-    watch, ended, names = Watch(), {}, {}
+    watch, ended, names = TimeoutWatch(), {}, {}
 
     def report(outcome):
         name = names[outcome.delivery]
-        ended[name] = outcome, observer.submit(running, name).result(PATIENCE)
+        ended[name] = outcome, observer.submit(running, name).result(TIMEOUT_SECONDS)
 
     def start(function, what, name):
         job = delivery()
@@ -176,12 +176,12 @@ def worker():
         return job
 
     executor = Executor(worker="w", watch=watch)
-    group = QueueGroup(a_plan(threads=2).capsules[0], executor, report, lambda job: None, lambda: None, "test")
+    group = QueueGroup(a_plan(threads=2).queue_groups[0], executor, report, lambda job: None, lambda: None, "test")
     with ThreadPoolExecutor(1) as observer:
-        observer.submit(connections.close_all).result(PATIENCE)
+        observer.submit(connections.close_all).result(TIMEOUT_SECONDS)
         yield SimpleNamespace(start=start, watch=watch, ended=ended, coroutines=group.coroutines)
         until(lambda: [end(name) for name in names.values()] and group.empty)
-        observer.submit(connections.close_all).result(PATIENCE)
+        observer.submit(connections.close_all).result(TIMEOUT_SECONDS)
     if loop := group.coroutines._loop:
         until(lambda: not asyncio.all_tasks(loop))
         group.coroutines.stop()
@@ -256,7 +256,7 @@ async def handles_async(entry):
 
 @pytest.mark.parametrize("handler", [handles, handles_async])
 def test_a_stream_handler_that_times_out(handler):
-    with nothing_declared():
+    with empty_registries():
         logs.forget()
         a_stream(entries=1)
         a_group(handler, timeout=0.3, max_attempts=1)

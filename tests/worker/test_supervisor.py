@@ -17,16 +17,16 @@ import pytest
 from django.db import OperationalError
 
 from django_pgbus import signals
-from django_pgbus.worker.config import Capsule, WorkerPlan
-from django_pgbus.worker.shutdown import Demands, ShutdownStage
+from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
-from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 
 from .test_plan import process_plan
 
-HELD = [Holding(1, 3, True, False), Holding(2, 1, False, True)]
+HELD = [HeldJob(1, 3, True, False), HeldJob(2, 1, False, True)]
 
 
 pytestmark = pytest.mark.processes
@@ -88,9 +88,9 @@ class Running:
     def __init__(self, main, *, argument="x", processes=1, **given):
         self.ends, self.starts, self.stalls, self.renewals = [], [], [], []
         self.recorder = given.pop("recorder", Recorder())
-        self.wishes = Demands()
-        capsules = (Capsule(queues=(argument,), threads=1),)
-        plan = process_plan(**{"capsules": capsules, "grace": 30.0, **given})
+        self.wishes = ShutdownRequests()
+        queue_groups = (QueueGroupSpec(queues=(argument,), threads=1),)
+        plan = process_plan(**{"queue_groups": queue_groups, "grace": 30.0, **given})
         self.supervisor = Supervisor(
             WorkerPlan(process=plan, name="w", processes=processes),
             wishes=self.wishes,
@@ -115,7 +115,7 @@ class Running:
 
     def child(self, phase="running"):
         """Return the first child, once it works."""
-        return eventually(lambda: next((c for c in self.children if c.ledger.phase == phase), None))
+        return eventually(lambda: next((c for c in self.children if c.reported.phase == phase), None))
 
     def stop(self, level=ShutdownStage.DRAIN):
         self.wishes.ask(level)
@@ -146,7 +146,7 @@ def running(main, **given):
 
 def test_a_stop_drains_every_process_and_starts_none():
     with running("idle", processes=2) as run:
-        eventually(lambda: len([c for c in run.children if c.ledger.phase == "running"]) == 2)
+        eventually(lambda: len([c for c in run.children if c.reported.phase == "running"]) == 2)
         assert run.stop() == 0
 
     assert [
@@ -162,7 +162,7 @@ def test_a_stop_drains_every_process_and_starts_none():
 def test_what_was_left_after_the_grace_is_handed_back_once_the_process_is_gone():
     with running("busy_for_its_grace", grace=0.3) as run:
         pid = run.child().pid
-        eventually(lambda: run.child().ledger.running == [1])
+        eventually(lambda: run.child().reported.running == [1])
         assert run.stop() == 0
 
     assert not Path(f"/proc/{pid}").exists()
@@ -171,7 +171,7 @@ def test_what_was_left_after_the_grace_is_handed_back_once_the_process_is_gone()
 
 def test_the_second_demand_stops_at_once():
     with running("busy", grace=600.0) as run:
-        eventually(lambda: run.child().ledger.running == [1])
+        eventually(lambda: run.child().reported.running == [1])
         run.wishes.ask(ShutdownStage.DRAIN)
         eventually(lambda: run.supervisor.level == ShutdownStage.DRAIN)
         assert run.stop(ShutdownStage.NOW) == 0
@@ -215,7 +215,7 @@ def test_a_job_that_calls_exit_keeps_its_attempt_whatever_the_code(code):
 def test_a_process_that_dies_is_reaped_at_once_and_replaced(main, kill):
     with running(main, grace=600.0) as run:
         if kill:
-            eventually(lambda: run.child().ledger.running == [1])
+            eventually(lambda: run.child().reported.running == [1])
             os.kill(run.child().pid, kill)
         eventually(lambda: len(run.starts) >= 2)
         assert run.recorder.calls[0] == ("reap", HELD)
@@ -294,7 +294,7 @@ def test_demands_are_obeyed_while_a_restart_is_waited_for():
 def test_a_database_that_is_away_is_tried_again_until_it_is_back():
     recorder = Recorder(away=2)
     with running("busy", grace=600.0, recorder=recorder) as run:
-        eventually(lambda: run.child().ledger.running == [1])
+        eventually(lambda: run.child().reported.running == [1])
         os.kill(run.child().pid, signal.SIGKILL)
         eventually(lambda: len(run.starts) == 2)  # It is replaced all the same.
         eventually(lambda: recorder.calls)
@@ -312,7 +312,7 @@ def test_a_stop_does_not_wait_for_a_database_that_does_not_come_back(monkeypatch
 
     signals.repair_failed.connect(receiver)
     with running("busy_for_its_grace", grace=0.0, recorder=Recorder(away=10**6)) as run:
-        eventually(lambda: run.child().ledger.running == [1])
+        eventually(lambda: run.child().reported.running == [1])
         assert run.stop() == 1
     signals.repair_failed.disconnect(receiver)
 
@@ -329,11 +329,11 @@ def test_a_repair_that_fails_for_another_reason_is_given_up_and_blocks_no_other(
     signals.repair_failed.connect(receiver)
     recorder = Recorder(broken=True)
     with running("busy", grace=600.0, recorder=recorder) as run:
-        eventually(lambda: run.child().ledger.running == [1])
+        eventually(lambda: run.child().reported.running == [1])
         os.kill(run.child().pid, signal.SIGKILL)
         eventually(lambda: given_up)
         recorder.broken = False
-        eventually(lambda: len(run.starts) == 2 and run.child().ledger.running == [1])
+        eventually(lambda: len(run.starts) == 2 and run.child().reported.running == [1])
         assert run.stop(ShutdownStage.NOW) == 0
     signals.repair_failed.disconnect(receiver)
 
@@ -368,7 +368,7 @@ def test_reports_of_many_jobs_are_followed_up_to_the_last():
         eventually(lambda: run.ends)
         run.stop(ShutdownStage.KILL)
     assert run.ends[0]["held"] == 1
-    assert run.recorder.calls[0] == ("reap", [Holding(99_999, 1, True, False)])
+    assert run.recorder.calls[0] == ("reap", [HeldJob(99_999, 1, True, False)])
 
 
 def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran():

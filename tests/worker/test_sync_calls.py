@@ -16,7 +16,7 @@ from django_pgbus.tasks.execution import sync_calls
 from django_pgbus.tasks.execution.executor import HandBack
 from tests.line import state
 from tests.running import a_worker
-from tests.sessions import PATIENCE, execute, until
+from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.test_coroutines import delivery, outcomes, pool, put  # noqa: F401
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
@@ -26,8 +26,8 @@ inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
 def _fresh(monkeypatch):
     for event in (inside, gate, awaited):
         event.clear()
-    ended = sync_calls.ended
-    monkeypatch.setattr(sync_calls, "ended", lambda calls: awaited.set() or ended(calls))
+    ended = sync_calls.wait_for_running
+    monkeypatch.setattr(sync_calls, "wait_for_running", lambda calls: awaited.set() or ended(calls))
     yield
     gate.set()
     asyncio.run(sync_to_async(connections.close_all)())
@@ -35,7 +35,7 @@ def _fresh(monkeypatch):
 
 def waits():
     inside.set()
-    gate.wait(PATIENCE)
+    gate.wait(TIMEOUT_SECONDS)
 
 
 @task
@@ -57,7 +57,7 @@ def started(pool, name):  # noqa: F811
 
 def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):  # noqa: F811
     job = started(pool, "blocks")
-    assert inside.wait(PATIENCE)
+    assert inside.wait(TIMEOUT_SECONDS)
     job.hand_back = True
     pool.cancel(job)
     until(lambda: outcomes or awaited.is_set())
@@ -70,8 +70,8 @@ def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):  # n
 def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_behind_it_is_not(pool, outcomes):  # noqa: F811
     watch = pool.executor._watch
     stuck = started(pool, "blocks_for_too_long")
-    assert inside.wait(PATIENCE)
-    assert awaited.wait(PATIENCE)
+    assert inside.wait(TIMEOUT_SECONDS)
+    assert awaited.wait(TIMEOUT_SECONDS)
     behind = started(pool, "blocks_for_too_long")
     until(lambda: behind in pool._tasks)
     began = time.monotonic()
@@ -86,7 +86,7 @@ def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_b
 async def iterates():
     async for _ in Group.objects.aiterator(chunk_size=1):
         inside.set()
-        await asyncio.to_thread(gate.wait, PATIENCE)
+        await asyncio.to_thread(gate.wait, TIMEOUT_SECONDS)
 
 
 @task
@@ -98,11 +98,11 @@ async def meets_an_error():
 @pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])
 @pytest.mark.parametrize("queues", ["*", "default: 2; mail: 2"])
 def test_the_end_of_one_leaves_the_connection_to_those_that_still_run(queues, monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.pools.coroutines.TIDY_EVERY", 0.0)
+    monkeypatch.setattr("django_pgbus.worker.pools.coroutines.CLEANUP_INTERVAL_SECONDS", 0.0)
     Group.objects.bulk_create(Group(name=str(number)) for number in range(3))
     id = int(iterates.enqueue().id)
     with a_worker(queues):
-        assert inside.wait(PATIENCE)
+        assert inside.wait(TIMEOUT_SECONDS)
         for _ in range(2):  # The second comes after the tidying of the first.
             other = int(meets_an_error.using(queue_name="mail").enqueue().id)
             until(lambda: state(other) == "succeeded")  # noqa: B023
@@ -125,9 +125,9 @@ def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool,
     judged = threading.Event()
     monkeypatch.setattr("django_pgbus.tasks.execution.executor.outcome_if_cancelled", lambda call: judged.set())
     started(pool, "blocks")
-    assert inside.wait(PATIENCE)
+    assert inside.wait(TIMEOUT_SECONDS)
     started(pool, "fails_beside_a_call")
-    judged.wait(PATIENCE / 2)
+    judged.wait(TIMEOUT_SECONDS / 2)
     stuck = pool.executor._watch.interrupt(float("inf"))
     gate.set()
     until(lambda: not asyncio.all_tasks(pool._loop))
@@ -137,7 +137,7 @@ def test_a_run_that_has_failed_does_not_wait_for_a_call_that_has_not_begun(pool,
 @task
 async def leaves_a_call_behind(number):
     left = asyncio.ensure_future(sync_to_async(waits)())
-    await asyncio.to_thread(inside.wait, PATIENCE)
+    await asyncio.to_thread(inside.wait, TIMEOUT_SECONDS)
     left.cancel()
 
 

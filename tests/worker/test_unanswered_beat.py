@@ -9,7 +9,7 @@ from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.queues import heartbeat
 from tests.line import COMMITTED
 from tests.running import a_worker
-from tests.sessions import PATIENCE, until
+from tests.sessions import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
 
@@ -30,11 +30,11 @@ def test_runs_are_told_and_nothing_is_claimed_while_the_heart_waits(monkeypatch)
     real = heartbeat.renew
     goes_on.enqueue()
     with a_worker(lease=1.0, beat=0.2) as worker:
-        assert runs.wait(PATIENCE)
+        assert runs.wait(TIMEOUT_SECONDS)
         monkeypatch.setattr(heartbeat, "renew", lambda *args: answered.wait() and real(*args))
         monkeypatch.setattr("django_pgbus.tasks.lifecycle.release_lapsed", lambda *args: [])  # A new claim tells too.
         try:
-            assert told.wait(PATIENCE)
+            assert told.wait(TIMEOUT_SECONDS)
             until(lambda: not worker.process._fetch_loop.may_claim)
         finally:
             answered.set()

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from django.db import DatabaseError, connection
 
-from django_pgbus.diagnostics.health import Status, Verdict, verdict
+from django_pgbus.diagnostics.health import HealthReport, Status, health_report
 from django_pgbus.models import DeadLetter, Delayed, Election, Message, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.queues import stats as queue_stats
@@ -40,7 +40,7 @@ def waits(seconds: float, **fields: Any) -> Message:
     return job
 
 
-def said(found: Verdict) -> str:
+def said(found: HealthReport) -> str:
     return " ".join(found.reasons)
 
 
@@ -50,7 +50,7 @@ def said(found: Verdict) -> str:
 def test_all_is_well(well: Worker) -> None:
     for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived):
         make()
-    found = verdict()
+    found = health_report()
     assert (found.status, found.reasons) == (Status.OK, ())
     assert found.totals is not None
     assert found.totals.ready.number == 1
@@ -58,23 +58,23 @@ def test_all_is_well(well: Worker) -> None:
 
 def test_a_job_that_was_enqueued_this_moment_stalls_nothing(well: Worker) -> None:
     waits(59)
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
 
 
 def test_a_job_that_is_tried_again_waits_from_then_on(well: Worker) -> None:
     long_ago = rows.now() - timedelta(hours=1)
     rows.a_message(attempts=2, enqueued_at=long_ago)
     rows.a_delayed(attempts=2, enqueued_at=long_ago, reason="retry")
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
 
 
 def test_workers_that_are_busy_stall_nothing(well: Worker) -> None:
     waits(200)
     rows.a_running(well.id)
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
     Message.objects.filter(leased_until__isnull=False).delete()
     Worker.objects.update(running=10)  # with the jobs of other queues
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
 
 
 # --- STALLED -------------------------------------------------------------------------------------------
@@ -82,7 +82,7 @@ def test_workers_that_are_busy_stall_nothing(well: Worker) -> None:
 
 def test_work_and_no_worker() -> None:
     waits(125)
-    found = verdict()
+    found = health_report()
     assert found.status is Status.STALLED
     assert (
         found.reasons[0]
@@ -96,29 +96,29 @@ def test_work_and_no_worker() -> None:
 def test_work_and_no_worker_that_takes_it(fields: dict[str, Any]) -> None:
     rows.a_worker(**fields)
     rows.a_message()
-    assert verdict().status is Status.STALLED
+    assert health_report().status is Status.STALLED
 
 
 def test_workers_that_take_nothing(well: Worker) -> None:
     waits(61)
-    found = verdict()
+    found = health_report()
     assert found.status is Status.STALLED
     assert "1 ready job waiting, the oldest for 1 min 1 s, but its workers are idle" in said(found)
 
 
 def test_what_is_due_is_not_moved(well: Worker) -> None:
     rows.a_delayed(due_at=rows.now() - timedelta(seconds=90))
-    assert "overdue by 1 min 30 s" in said(found := verdict())
+    assert "overdue by 1 min 30 s" in said(found := health_report())
     assert found.status is Status.STALLED
     Delayed.objects.update(due_at=rows.now() - timedelta(seconds=30))
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
 
 
 # --- DEGRADED ------------------------------------------------------------------------------------------
 
 
 def degraded(text: str) -> None:
-    found = verdict()
+    found = health_report()
     assert text in said(found)
     assert found.status is Status.DEGRADED, found.reasons
 
@@ -144,7 +144,7 @@ def test_no_dispatcher(well: Worker) -> None:
 
 def test_a_paused_queue_with_a_backlog(well: Worker) -> None:
     lifecycle.pause_queue("default", by="anna")
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
     waits(4000)
     degraded("Queue default is paused by anna: 1 ready job waiting, the oldest for 1 h 6 min.")
 
@@ -178,7 +178,7 @@ def test_handlers_whose_queue_nobody_serves(well: Worker) -> None:
 def test_streams(well: Worker) -> None:
     stream = a_stream(entries=3)
     group = a_group(stream, claimed=3)
-    assert verdict().status is Status.OK
+    assert health_report().status is Status.OK
     a_dead(group, 2)
     degraded("1 dead letter in streams needs attention.")
     group.paused_at = rows.now()
@@ -201,8 +201,8 @@ def test_what_cannot_be_looked_at(well: Worker, monkeypatch: pytest.MonkeyPatch)
 
     monkeypatch.setattr(queue_stats, "queues", broken)
     degraded("The queues could not be read (ProgrammingError).")
-    assert verdict().totals is None
-    assert verdict().workers is not None
+    assert health_report().totals is None
+    assert health_report().workers is not None
 
 
 def test_the_worst_comes_first_and_there_is_an_end(well: Worker) -> None:
@@ -210,7 +210,7 @@ def test_the_worst_comes_first_and_there_is_an_end(well: Worker) -> None:
     for nth in range(60):
         rows.a_message(queue=f"queue-{nth:02}")
     waits(61, queue="mail")
-    found = verdict()
+    found = health_report()
     assert found.status is Status.STALLED
     assert found.reasons[0].startswith("Queue mail:")
     assert len(found.reasons) == 51
@@ -225,4 +225,4 @@ def test_a_lost_connection_is_not_a_reason(monkeypatch: pytest.MonkeyPatch) -> N
 
     monkeypatch.setattr(queue_stats, "queues", away)
     with pytest.raises(DatabaseError):
-        verdict()
+        health_report()

@@ -144,7 +144,7 @@ MUTATIONS = (
     # Admin
     Mutation(
         "admin-action-without-permission",
-        old="self.has_view_permission(request) and user.has_perm(decision.permission)",
+        old="self.has_view_permission(request) and user.has_perm(action.permission)",
         new="self.has_view_permission(request)",
         tests=("tests/admin/test_permissions.py",),
     ),

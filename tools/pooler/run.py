@@ -49,13 +49,13 @@ def main() -> int:
     sys.path.insert(0, str(ROOT))
     os.environ["PGBUS_EMBEDDED"] = "0"  # the settings start no server: this does
     from django_pgbus.embedded import EmbeddedPostgres
-    from tests.settings import SERVER, place_for_a_run
+    from tests.settings import SERVER, temporary_server_directory
     from tools.pooler.bouncer import in_front_of, is_installed
 
     if not is_installed():
         print("There is no PgBouncer here: apt-get install pgbouncer.", file=sys.stderr)
         return 2
-    server = EmbeddedPostgres(place_for_a_run() / f"pgbus-pooled-{os.getpid()}", keep=False)
+    server = EmbeddedPostgres(temporary_server_directory() / f"pgbus-pooled-{os.getpid()}", keep=False)
     server.start(**SERVER)
     chosen = SHORT[options.listen] if options.short else CORE
     if any(Path(ROOT, word.split("::")[0]).exists() for word in rest):

@@ -19,9 +19,9 @@ from django_pgbus.diagnostics.doctor import server
 from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
-from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS, close, own_connection, prepare_statements
+from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT, close, own_connection, prepare_statements
 from tests import jobs
-from tests.line import COMMITTED, long_up  # noqa: F401  (a fixture for all tests here)
+from tests.line import COMMITTED, long_server_uptime  # noqa: F401  (a fixture for all tests here)
 from tests.running import a_worker
 from tests.sessions import execute, until
 from tools.pooler.plugin import LISTEN
@@ -111,7 +111,7 @@ def test_settings_travel_with_each_statement_and_end_with_it():
     try:
         own.connect()
         PIN_PLANS.hold()
-        IMPATIENT.hold(milliseconds="4321")
+        STATEMENT_TIMEOUT.hold(milliseconds="4321")
         prepare_statements(own)
         assert ASK.tuples(number=7) == [("off", "4321ms", 7)]
         with transaction.atomic():
@@ -130,7 +130,7 @@ def test_a_statement_that_takes_too_long_is_cancelled_through_it():
     own = own_connection("test")
     try:
         own.connect()
-        IMPATIENT.hold(milliseconds="50")
+        STATEMENT_TIMEOUT.hold(milliseconds="50")
         with pytest.raises(Exception, match="statement timeout"):
             Statement(sql="SELECT pg_sleep(20)").tuples()
         assert Statement(sql="SELECT 1").tuples() == [(1,)]
@@ -168,12 +168,12 @@ def test_the_doctor_tells_the_same():
 @pytest.mark.skipif(LISTEN != "none", reason="LISTEN goes past the pooler")
 def test_what_arrives_on_the_session_that_sent_it_is_no_proof(monkeypatch):
     """It comes with the reply, whoever is lent the session: through an idle pooler a deaf worker would hear itself."""
-    monkeypatch.setattr("django_pgbus.postgres.listen.SELF_TEST_WAIT", 0.2)
+    monkeypatch.setattr("django_pgbus.postgres.listen.SELF_TEST_SECONDS", 0.2)
     with closing(Listener()) as listener:
         listener.open()
         listener._listen()
         assert any(listener._test_notification_from(listener._session)[0] for _ in range(servers()))  # they take turns
-        assert listener.hears_itself() == (False, [])
+        assert listener.self_test() == (False, [])
         for _ in range(servers()):
             listener._session.execute("UNLISTEN *")
 

@@ -11,45 +11,47 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.markup import shown_path
-from django_pgbus.admin.common.payloads import MOST_CHARACTERS
-from django_pgbus.admin.jobs.base import MOST_OF_A_DESCRIPTION
+from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.payloads import MAX_CHARACTERS
+from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
 from django_pgbus.batches.stats import BatchStats, Member, Places
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Kind, Situation, Standing, Text
+from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 
 MAX_CALLBACKS: Final = 20  # The most callbacks that a batch's page lists. Only a manually edited batch has more.
 MAX_DELAY_SECONDS: Final = 10**9
 
 
-def standing(batch: Any) -> Standing:
+def standing(batch: Any) -> DisplayStatus:
     """Return the status of a batch: finished, about to finish, or how many of its jobs are unfinished."""
     total, failed, outstanding = batch.stats.total, batch.stats.failed, batch.stats.outstanding
     if batch.finished_at:
         numbers = {"failed": formatting.count(failed), "total": formatting.count(total)}
         if failed:
             text = ngettext("The batch's only member failed.", "%(failed)s of %(total)s members failed.", total.number)
-            return Standing(kind=Kind.LOST, state=_("finished"), reason=text % numbers)
+            return DisplayStatus(kind=StatusKind.LOST, state=_("finished"), reason=text % numbers)
         text = ngettext("The batch's only member succeeded.", "All %(total)s members succeeded.", total.number)
         reason: Text = text % numbers if total else _("The batch had no members.")
-        return Standing(kind=Kind.READY, state=_("finished"), reason=reason)
+        return DisplayStatus(kind=StatusKind.READY, state=_("finished"), reason=reason)
     if not outstanding:
         reason = _("All members have ended. A worker will finish the batch within seconds.")
-        return Standing(kind=Kind.RUNNING, state=_("about to finish"), reason=reason)
+        return DisplayStatus(kind=StatusKind.RUNNING, state=_("about to finish"), reason=reason)
     state = ngettext("%(number)s outstanding", "%(number)s outstanding", outstanding.number)
     reason = _("The batch finishes and enqueues its callbacks when its last member ends.")
-    return Standing(kind=Kind.RUNNING, state=state % {"number": formatting.count(outstanding)}, reason=reason)
+    return DisplayStatus(
+        kind=StatusKind.RUNNING, state=state % {"number": formatting.count(outstanding)}, reason=reason
+    )
 
 
-def member_standing(member: Member, situation: Situation) -> Standing:
+def member_standing(member: Member, situation: SystemSnapshot) -> DisplayStatus:
     """Return the status of an unfinished job in a batch."""
     row: Any = member
     match member.place:
         case "delayed":
-            return job_status.later(row, situation)
+            return job_status.describe_delayed(row, situation)
         case "parked":
-            return job_status.parked(row, situation)
-    return job_status.in_line(row, situation)
+            return job_status.describe_parked(row, situation)
+    return job_status.describe_queued(row, situation)
 
 
 def missing_members_notice(found: BatchStats, places: Places) -> str:
@@ -83,10 +85,10 @@ def callbacks(batch: Any) -> Iterator[dict[str, Any]]:
         later = one.get("due_in")
         when, may_be_enqueued = _when(str(event), batch)
         yield {
-            "event": formatting.shortened(str(event), MOST_OF_A_DESCRIPTION),
+            "event": formatting.shortened(str(event), MAX_DESCRIPTION_CHARACTERS),
             "task": str(one.get("task", "")),
-            "path": shown_path(str(one.get("task", ""))),
-            "queue": formatting.showable(str(one.get("queue", ""))),
+            "path": path_html(str(one.get("task", ""))),
+            "queue": formatting.printable(str(one.get("queue", ""))),
             "when": when,
             "later": formatting.age(later)
             if may_be_enqueued and isinstance(later, (int, float)) and 0 < later < MAX_DELAY_SECONDS
@@ -116,4 +118,4 @@ def pretty(text: str) -> str:
     """Return the JSON indented, or unchanged if it cannot be parsed."""
     with contextlib.suppress(ValueError, RecursionError):
         text = json.dumps(json.loads(text), indent=2, ensure_ascii=False)
-    return formatting.showable(text, MOST_CHARACTERS)
+    return formatting.printable(text, MAX_CHARACTERS)

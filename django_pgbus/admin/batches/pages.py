@@ -19,12 +19,12 @@ from django_pgbus.admin.batches import labels as batch_labels
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
-from django_pgbus.admin.common.markup import end, shown_path, shown_standing
-from django_pgbus.admin.common.payloads import MOST_CHARACTERS
-from django_pgbus.admin.jobs.base import MOST_OF_A_DESCRIPTION
+from django_pgbus.admin.common.markup import dead_letter_summary, path_html, status_html
+from django_pgbus.admin.common.payloads import MAX_CHARACTERS
+from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
 from django_pgbus.admin.jobs.dead_letters import last_errors
 from django_pgbus.batches import stats
-from django_pgbus.batches.stats import MOST_MEMBERS, BatchStats, Places
+from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Places
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
@@ -55,7 +55,7 @@ class BatchAdmin(PgbusAdmin):
     """The list of batches and the detail page of a batch."""
 
     heavy = ("description", "properties", "callbacks", "key")
-    list_display = ("number", "described_shortly", "progress", "failures", "state", "opened", "ended")
+    list_display = ("number", "short_description_text", "progress", "failures", "state", "opened", "ended")
     list_display_links = ("number",)
     list_filter = (BatchStateFilter,)
     search_fields = ("id",)  # Only enables the search box; get_search_results() does the search.
@@ -66,7 +66,7 @@ class BatchAdmin(PgbusAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         """Annotate each batch with the start of its description, so that the list need not load all of it."""
-        start = Left("description", MOST_OF_A_DESCRIPTION + 1)
+        start = Left("description", MAX_DESCRIPTION_CHARACTERS + 1)
         rows: QuerySet[Any] = super().get_queryset(request).annotate(start=start)
         return rows
 
@@ -83,9 +83,9 @@ class BatchAdmin(PgbusAdmin):
         id = parsed_id(term)
         return queryset.none() if id is None else queryset.filter(pk=id), False
 
-    def furnish(self, rows: Sequence[Any]) -> None:
+    def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Attach its job counts and its status to each batch."""
-        known = stats.standing([row.pk for row in rows])
+        known = stats.progress_by_id([row.pk for row in rows])
         for row in rows:
             row.stats = known.get(row.pk) or _stats_from_row(row)
             row.standing = batch_labels.standing(row)
@@ -96,9 +96,9 @@ class BatchAdmin(PgbusAdmin):
         return str(obj.pk)
 
     @admin.display(description=_("description"))
-    def described_shortly(self, obj: Any) -> str:
+    def short_description_text(self, obj: Any) -> str:
         """Return the description, truncated for the list."""
-        return formatting.shortened(obj.start, MOST_OF_A_DESCRIPTION) or self.get_empty_value_display()
+        return formatting.shortened(obj.start, MAX_DESCRIPTION_CHARACTERS) or self.get_empty_value_display()
 
     @admin.display(description=_("progress"))
     def progress(self, obj: Any) -> SafeString:
@@ -125,24 +125,24 @@ class BatchAdmin(PgbusAdmin):
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
         """Return "finished" or the number of unfinished jobs in the batch."""
-        return shown_standing(obj.standing)
+        return status_html(obj.standing)
 
     @admin.display(description=_("created at"))
     def opened(self, obj: Any) -> str:
         """Return when the batch was created."""
-        return formatting.moment(obj.created_at)
+        return formatting.timestamp(obj.created_at)
 
     @admin.display(description=_("finished at"))
     def ended(self, obj: Any) -> str:
         """Return when the batch finished, omitting the date if the batch was created on the same day."""
-        opened, finished = formatting.moment(obj.created_at), formatting.moment(obj.finished_at)
+        opened, finished = formatting.timestamp(obj.created_at), formatting.timestamp(obj.finished_at)
         day, _space, time = finished.rpartition(" ")
         return (time if opened.startswith(f"{day} ") else finished) or self.get_empty_value_display()
 
     @admin.display(description=_("finished at"))
     def finished(self, obj: Any) -> str:
         """Return when the batch finished."""
-        return formatting.moment(obj.finished_at) or self.get_empty_value_display()
+        return formatting.timestamp(obj.finished_at) or self.get_empty_value_display()
 
     # --- one batch ----------------------------------------------------------------------------------------
 
@@ -150,24 +150,24 @@ class BatchAdmin(PgbusAdmin):
         """Return the batch with its counts, its status, and the current workers and paused queues attached."""
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
-            self.furnish([obj])
-            obj.situation = job_status.situation()
+            self.attach_display_data([obj])
+            obj.situation = job_status.read_snapshot()
         return obj
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Include the uniqueness key only if there is one, and the description only if the subtitle cannot hold it."""
-        described = ("described",) if obj is not None and len(obj.description) > MOST_OF_A_DESCRIPTION else ()
-        key = ("key_chosen",) if obj is not None and obj.key else ()
+        described = ("described",) if obj is not None and len(obj.description) > MAX_DESCRIPTION_CHARACTERS else ()
+        key = ("key_details",) if obj is not None and obj.key else ()
         return [(_("Batch"), {"fields": (*described, "opened", "finished", "lasted", *key, "properties_text")})]
 
-    def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add the batch's progress, jobs and callbacks to the template context."""
         batch: Any = context["original"]
-        places = stats.places(batch.pk)
+        places = stats.member_counts(batch.pk)
         locks = self.link(request, Semaphore, q=batch.key) if batch.key and not batch.finished_at else ""
         context |= {
             "title": gettext("Batch %(id)s") % {"id": batch.pk},
-            "subtitle": formatting.shortened(batch.description, MOST_OF_A_DESCRIPTION),
+            "subtitle": formatting.shortened(batch.description, MAX_DESCRIPTION_CHARACTERS),
             "pgbus_buttons": [{"label": _("Locks"), "url": locks}] if locks else [],
             "pgbus_batch": {
                 "standing": batch.standing,
@@ -177,14 +177,14 @@ class BatchAdmin(PgbusAdmin):
                 "outstanding": self._outstanding(request, batch),
                 "failed": self._failed(request, batch),
                 "missing": batch_labels.missing_members_notice(batch.stats, places),
-                "most": formatting.number(MOST_MEMBERS),
+                "most": formatting.number(MAX_MEMBERS),
             },
         }
 
     @admin.display(description=_("description"))
     def described(self, obj: Any) -> str:
         """Return the description."""
-        return formatting.showable(obj.description, MOST_CHARACTERS)
+        return formatting.printable(obj.description, MAX_CHARACTERS)
 
     @admin.display(description=_("duration"))
     def lasted(self, obj: Any) -> str:
@@ -194,14 +194,14 @@ class BatchAdmin(PgbusAdmin):
         return gettext("%(age)s so far") % {"age": formatting.between(obj.created_at, obj.situation.pauses.now)}
 
     @admin.display(description=_("uniqueness key"))
-    def key_chosen(self, obj: Any) -> SafeString:
+    def key_details(self, obj: Any) -> SafeString:
         """Return the batch's uniqueness key and whether the batch still holds it."""
         note = (
             gettext("released when the batch finished") if obj.finished_at else gettext("held until the batch finishes")
         )
         return format_html(
             '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>',
-            formatting.showable(obj.key, MOST_CHARACTERS),
+            formatting.printable(obj.key, MAX_CHARACTERS),
             note,
         )
 
@@ -238,38 +238,38 @@ class BatchAdmin(PgbusAdmin):
             yield {**callback, "url": self.link(request, Message, q=task) if task and batch.finished_at else ""}
 
     def _outstanding(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
-        members = stats.outstanding(batch.pk, MOST_MEMBERS + 1)
+        members = stats.outstanding(batch.pk, MAX_MEMBERS + 1)
         rows = [
             {
                 "job": str(member.id),
                 "url": self.link(request, TABLES[member.place], "change", quote(member.id)),
-                "path": shown_path(member.task),
-                "queue": formatting.showable(member.queue),
+                "path": path_html(member.task),
+                "queue": formatting.printable(member.queue),
                 "standing": batch_labels.member_standing(member, batch.situation),
                 "due": formatting.clock(member.due_at),
                 "attempts": formatting.number(member.attempts),
             }
-            for member in members[:MOST_MEMBERS]
+            for member in members[:MAX_MEMBERS]
         ]
-        return {"rows": rows, "more": len(members) > MOST_MEMBERS}
+        return {"rows": rows, "more": len(members) > MAX_MEMBERS}
 
     def _failed(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
-        members = stats.dead(batch.pk, MOST_MEMBERS + 1)
+        members = stats.dead(batch.pk, MAX_MEMBERS + 1)
         # Load the failed jobs' last errors only for users who may view dead letters.
         errors = last_errors([member.id for member in members]) if self.link(request, DeadLetter) else {}
         rows = [
             {
                 "job": str(member.id),
                 "url": self.link(request, DeadLetter, "change", quote(member.id)),
-                "path": shown_path(member.task),
-                "queue": formatting.showable(member.queue),
+                "path": path_html(member.task),
+                "queue": formatting.printable(member.queue),
                 "error": errors.get(member.id, ""),
-                "end": end(member.reason, member.attempts),
-                "died": formatting.moment(member.died_at),
+                "end": dead_letter_summary(member.reason, member.attempts),
+                "died": formatting.timestamp(member.died_at),
             }
-            for member in members[:MOST_MEMBERS]
+            for member in members[:MAX_MEMBERS]
         ]
-        return {"rows": rows, "more": len(members) > MOST_MEMBERS}
+        return {"rows": rows, "more": len(members) > MAX_MEMBERS}
 
 
 def _stats_from_row(row: Any) -> BatchStats:

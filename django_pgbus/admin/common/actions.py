@@ -2,9 +2,9 @@
 Admin actions on jobs. Each one requires a POST, is confirmed on a page that shows the job count, and is logged.
 
 An action appears in the change list's action menu and as a button on a job's detail page. Both lead to the same
-confirmation page. One request processes at most `LIMIT` jobs, in transactions of `BATCH` jobs. Each transaction also
-writes its admin log entries, so the log always matches the changes. Larger selections are processed over several
-requests (see `progress.py`).
+confirmation page. One request processes at most `MAX_COUNT` jobs, in transactions of `JOBS_PER_TRANSACTION` jobs. Each
+transaction also writes its admin log entries, so the log always matches the changes. Larger selections are processed over
+several requests (see `progress.py`).
 
 To add an action, follow the steps in `admin/__init__.py`. Its permission is declared in `Meta.permissions` of `Message`
 or `DeadLetter` in `queues/models.py`, which needs a migration.
@@ -29,17 +29,17 @@ from django.urls import URLPattern, path
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
-from django_pgbus.admin.common.params import parsed_moment
-from django_pgbus.admin.common.progress import ActionProgress, count_selection, log_together
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.params import parse_timestamp
+from django_pgbus.admin.common.progress import ActionProgress, count_selection, log_bulk_action
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import stats
-from django_pgbus.queues.stats import LIMIT
+from django_pgbus.queues.stats import MAX_COUNT
 
-BATCH: Final = 1_000  # The number of jobs that an action changes in one transaction.
-LISTED: Final = 20  # The number of jobs that a confirmation page lists by name.
+JOBS_PER_TRANSACTION: Final = 1_000  # The number of jobs that an action changes in one transaction.
+MAX_LISTED_JOBS: Final = 20  # The number of jobs that a confirmation page lists by name.
 SEEN_AT_FIELD: Final = "seen"  # The form field that holds the time at which the confirmation page was rendered.
 
 
@@ -148,24 +148,24 @@ class JobActionAdmin(PgbusAdmin):
             raise PermissionDenied
         across = request.POST.get("select_across") == "1"
         if request.POST.get("post") == "yes":
-            seen = parsed_moment(request.POST.get(SEEN_AT_FIELD, ""))
+            seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
             if seen is not None:
                 queryset = queryset.filter(**{f"{self.arrival_field}__lte": seen})
             if across and (progress := ActionProgress.of(request.POST)):
                 return self._run_next_part(request, action, queryset, progress, seen)
-            ids = list(queryset.values_list("pk", flat=True)[:LIMIT])
+            ids = list(queryset.values_list("pk", flat=True)[:MAX_COUNT])
             self.show_messages(request, self.carry_out(request, action, ids, seen))
             return None
-        found = list(queryset[: LISTED + 1])
+        found = list(queryset[: MAX_LISTED_JOBS + 1])
         number, about = len(found), False
-        if len(found) > LISTED:
-            number, about = count_selection(self.get_paginator(request, queryset, LISTED))
+        if len(found) > MAX_LISTED_JOBS:
+            number, about = count_selection(self.get_paginator(request, queryset, MAX_LISTED_JOBS))
         chosen = [(ACTION_CHECKBOX_NAME, pk) for pk in ([0] if across else queryset.values_list("pk", flat=True))]
-        parts = ActionProgress(total=number, about=about).hidden() if across and number > LIMIT else []
+        parts = ActionProgress(total=number, about=about).hidden() if across and number > MAX_COUNT else []
         return self._confirmation_page(
             request,
             action,
-            found[:LISTED],
+            found[:MAX_LISTED_JOBS],
             number,
             about=about,
             hidden=[*chosen, ("action", action.name), ("select_across", int(across)), *parts],
@@ -180,11 +180,11 @@ class JobActionAdmin(PgbusAdmin):
         progress: ActionProgress,
         seen: datetime | None,
     ) -> HttpResponse:
-        """Run the action on the next `LIMIT` rows in id order, and render the progress page."""
+        """Run the action on the next `MAX_COUNT` rows in id order, and render the progress page."""
         rest = queryset.filter(pk__gt=progress.after).order_by("pk")
-        ids = list(rest.values_list("pk", flat=True)[:LIMIT])
+        ids = list(rest.values_list("pk", flat=True)[:MAX_COUNT])
         done = count_changed(self.carry_out(request, action, ids, seen, together=True))
-        progress = progress.advance(ids, done, over=len(ids) < LIMIT)
+        progress = progress.advance(ids, done, over=len(ids) < MAX_COUNT)
         context = {
             "title": action.label,
             "crumb": action.label,
@@ -209,7 +209,7 @@ class JobActionAdmin(PgbusAdmin):
 
         return view
 
-    @within_bounds
+    @with_statement_timeout
     def _handle_object_action(self, request: HttpRequest, action: JobAction, object_id: str) -> HttpResponse:
         if not self.may(request, action):
             raise PermissionDenied
@@ -219,7 +219,7 @@ class JobActionAdmin(PgbusAdmin):
             return missing
         match request.method:
             case "POST" if request.POST.get("post") == "yes":
-                seen = parsed_moment(request.POST.get(SEEN_AT_FIELD, ""))
+                seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
                 self.show_messages(request, self.carry_out(request, action, [obj.pk], seen))
                 return HttpResponseRedirect(self.current_url(request, obj.pk) or self.url("changelist"))
             case "GET" | "HEAD" | "POST":
@@ -246,7 +246,7 @@ class JobActionAdmin(PgbusAdmin):
         `rows` are the jobs to list, and `number` counts all selected jobs (an estimate if `about` is true). `hidden`
         holds the hidden form fields, and `back` is the URL to return to on cancelling.
         """
-        self.furnish(rows)
+        self.attach_display_data(rows)
         context = {
             "title": action.question(number),
             "crumb": action.label,
@@ -255,7 +255,7 @@ class JobActionAdmin(PgbusAdmin):
             "destroys": action.destroys,
             "rows": rows,
             "not_listed": formatting.number(number - len(rows)) if number > len(rows) else "",
-            "part": formatting.number(LIMIT) if number > LIMIT else "",
+            "part": formatting.number(MAX_COUNT) if number > MAX_COUNT else "",
             "about": about,
             "hidden": [*hidden, (SEEN_AT_FIELD, stats.pauses().now.isoformat())],
             "back": back,
@@ -272,7 +272,7 @@ class JobActionAdmin(PgbusAdmin):
         together: bool = False,
     ) -> OutcomeCounts:
         """
-        Run the action in transactions of `BATCH` jobs, and return the job count for each outcome.
+        Run the action in transactions of `JOBS_PER_TRANSACTION` jobs, and return the job count for each outcome.
 
         The admin log gets one entry per job. With `together`, it gets one entry per transaction that lists all ids.
         """
@@ -302,7 +302,7 @@ class JobActionAdmin(PgbusAdmin):
             for done in outcomes:
                 logged = [rows[pk] for pk in sorted(done.ids) if pk in rows] if done.log else []
                 if logged and together:
-                    log_together(request, logged, done.log)
+                    log_bulk_action(request, logged, done.log)
                 elif logged:
                     LogEntry.objects.log_actions(request.user.pk, logged, CHANGE, done.log)  # type: ignore[arg-type]
             return outcomes
@@ -314,4 +314,4 @@ def count_changed(counts: OutcomeCounts) -> int:
 
 
 def _batches(ids: Sequence[int]) -> Iterator[Sequence[int]]:
-    return (ids[start : start + BATCH] for start in range(0, len(ids), BATCH))
+    return (ids[start : start + JOBS_PER_TRANSACTION] for start in range(0, len(ids), JOBS_PER_TRANSACTION))

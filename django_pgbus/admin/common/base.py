@@ -25,7 +25,7 @@ from django.utils.translation import gettext as _
 from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, BoundedPaginator, PageTimeoutError, bounded
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.conf import database
-from django_pgbus.postgres.keys import why_unusable
+from django_pgbus.postgres.keys import key_problem
 
 if TYPE_CHECKING:
     ModelAdmin = admin.ModelAdmin[Any]
@@ -37,7 +37,7 @@ Self = TypeVar("Self", bound="PgbusAdmin")
 View = Callable[Concatenate[Self, HttpRequest, P], HttpResponse]
 
 
-def within_bounds(view: View[Self, P]) -> View[Self, P]:
+def with_statement_timeout(view: View[Self, P]) -> View[Self, P]:
     """Run a view with a statement timeout, and return a 503 page if it is exceeded. POST requests are exempt."""
 
     @wraps(view)
@@ -93,13 +93,13 @@ class PgbusAdmin(ModelAdmin):
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the row or None. An id that PostgreSQL would reject returns None without a query."""
-        return None if why_unusable(object_id) else super().get_object(request, object_id, from_field)
+        return None if key_problem(object_id) else super().get_object(request, object_id, from_field)
 
     def get_changelist(self, request: HttpRequest, **kwargs: Any) -> type[BoundedChangeList]:
         """Return the change list class that limits its queries."""
         return BoundedChangeList
 
-    def furnish(self, rows: Sequence[Any]) -> None:
+    def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Attach extra display data to the rows of one page. Overrides must use a fixed number of queries."""
 
     def searches_text(self, term: str) -> bool:
@@ -114,31 +114,31 @@ class PgbusAdmin(ModelAdmin):
             return queryset, False
         return queryset.filter(**{f"{self.reach}__gte": oldest}), True
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the change list."""
         response = super().changelist_view(request, extra_context)
         if isinstance(response, TemplateResponse) and "cl" in (context := response.context_data or {}):
-            self.finish_list(request, context)
+            self.extend_list_context(request, context)
         return response
 
-    @within_bounds
+    @with_statement_timeout
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Render the detail page of one row."""
         response = super().change_view(request, object_id, form_url, extra_context)
         if isinstance(response, TemplateResponse) and "original" in (context := response.context_data or {}):
-            self.finish_page(request, context)
+            self.extend_detail_context(request, context)
         return response
 
-    def finish_list(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Extend the template context of the change list. A hook for subclasses."""
 
-    def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Extend the template context of the detail page. A hook for subclasses."""
 
-    @within_bounds
+    @with_statement_timeout
     def history_view(self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the admin log entries of one row."""
         # Check the permission first. Django checks it only after loading the row, which reveals whether the row exists.
@@ -155,7 +155,7 @@ class PgbusAdmin(ModelAdmin):
             **self.admin_site.each_context(request),
             "opts": self.opts,
             "media": self.media,
-            "pgbus_new_frame": NEW_ADMIN_MARKUP,
+            "pgbus_has_new_markup": NEW_ADMIN_MARKUP,
         }
         return TemplateResponse(request, f"admin/pgbus/{template}", {**frame, **context}, status=status)
 

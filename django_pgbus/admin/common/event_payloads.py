@@ -13,7 +13,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.payloads import MOST_CHARACTERS, FailedAttempt, pretty, scrubbed_attempts
+from django_pgbus.admin.common.payloads import MAX_CHARACTERS, FailedAttempt, pretty, scrubbed_attempts
 from django_pgbus.conf import get_settings
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import running
@@ -36,8 +36,8 @@ SKIP_REASONS: Final[dict[str, Text]] = {
 def payload(stored: str, handler: Handler | None) -> str:
     """Return the payload with the values of sensitive keys masked."""
     try:
-        body, _headers = running.opened(stored)
-        return pretty(shape(body) if handler is None else masked(body, handler.policy.sensitive))
+        body, _headers = running.decode_event(stored)
+        return pretty(mask_all_values(body) if handler is None else masked(body, handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
         return _unreadable(stored, handler)
 
@@ -45,11 +45,13 @@ def payload(stored: str, handler: Handler | None) -> str:
 def headers(stored: str, handler: Handler | None) -> str:
     """Return the headers with sensitive values masked, or "" if there are none."""
     try:
-        _body, carried = running.opened(stored)
+        _body, carried = running.decode_event(stored)
         if not carried:
             return ""
         if handler is None:
-            return pretty({key: value if key in TRACE_HEADERS else shape(value) for key, value in carried.items()})
+            return pretty(
+                {key: value if key in TRACE_HEADERS else mask_all_values(value) for key, value in carried.items()}
+            )
         return pretty(masked(dict(carried), handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
         # The stored event cannot be parsed. Show no headers; payload() shows the raw string if it cannot contain
@@ -64,7 +66,7 @@ def attempts(errors: Any, stored: str, handler: Handler | None) -> list[FailedAt
 
 def why_skipped(note: str) -> Text:
     """Return a sentence that explains why the handler was not called for this event."""
-    return SKIP_REASONS.get(note) or formatting.showable(note)
+    return SKIP_REASONS.get(note) or formatting.printable(note)
 
 
 def next_attempt_label(attempts: int, handler: Handler | None) -> str:
@@ -77,19 +79,19 @@ def next_attempt_label(attempts: int, handler: Handler | None) -> str:
     return text % {**number, "most": formatting.number(most)}
 
 
-def shape(value: Any) -> Any:
+def mask_all_values(value: Any) -> Any:
     """Return a copy of the value with its keys and structure kept and every other value masked."""
     match value:
         case dict():
-            return {key: shape(inner) for key, inner in value.items()}
+            return {key: mask_all_values(inner) for key, inner in value.items()}
         case list():
-            return [shape(inner) for inner in value]
+            return [mask_all_values(inner) for inner in value]
     return MASK
 
 
 def _unreadable(stored: str, handler: Handler | None) -> str:
     # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located in it.
-    return MASK if handler is None or handler.policy.sensitive else formatting.showable(stored, MOST_CHARACTERS)
+    return MASK if handler is None or handler.policy.sensitive else formatting.printable(stored, MAX_CHARACTERS)
 
 
 def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:
@@ -97,7 +99,7 @@ def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:
         # No sensitive keys are known, so show the text as stored. The worker masked secrets before storing it.
         return text
     try:
-        body, carried = running.opened(stored)
+        body, carried = running.decode_event(stored)
         return without(text, secrets_in([body, carried], handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
         return MASK

@@ -37,11 +37,11 @@ class EventFilter(LinkedValueFilter):
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the jobs that deliver the event."""
-        id = parsed_event(value)
+        id = parse_event_id(value)
         return queryset.none() if id is None else filter_by_event(queryset, id)
 
 
-def parsed_event(text: str) -> UUID | None:
+def parse_event_id(text: str) -> UUID | None:
     """Return the string as an event id, or None if it is not a UUID."""
     try:
         return UUID(text.strip())
@@ -61,4 +61,4 @@ def filter_by_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
 
 def selects_event_copies(request: HttpRequest) -> bool:
     """Return whether the request's filters or search term select only jobs that deliver events."""
-    return bool({"kind", "event"} & request.GET.keys()) or parsed_event(request.GET.get("q", "")) is not None
+    return bool({"kind", "event"} & request.GET.keys()) or parse_event_id(request.GET.get("q", "")) is not None

@@ -15,7 +15,7 @@ MINUTE, HOUR, DAY = 60, 3600, 86400
 # The name of the Django date format used in tables. Translators choose it, because SHORT_DATE_FORMAT suits German
 # (30.11.2026) but is ambiguous in English (11/30/2026).
 TABLE_DATE_FORMAT: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
-NOTHING: Final = "–"  # noqa: RUF001  (a dash, not a minus)
+EMPTY_VALUE: Final = "–"  # noqa: RUF001  (a dash, not a minus)
 MIN_SHOWN_FRACTION: Final = 0.0005
 
 
@@ -52,7 +52,7 @@ def percent(share: float) -> str:
     return _non_breaking(text)
 
 
-def moment(at: datetime | None) -> str:
+def timestamp(at: datetime | None) -> str:
     """Format a timestamp in the current time zone, including seconds."""
     if at is None:
         return ""
@@ -65,7 +65,7 @@ def clock(at: datetime | None) -> str:
     if at is None:
         return ""
     local = _local(at)
-    return f"{local:%H:%M:%S}" if local.date() == datetime.now(local.tzinfo).date() else moment(at)
+    return f"{local:%H:%M:%S}" if local.date() == datetime.now(local.tzinfo).date() else timestamp(at)
 
 
 def _local(at: datetime) -> datetime:
@@ -101,7 +101,7 @@ def _non_breaking(text: str) -> str:
 
 def shortened(text: str, most: int) -> str:
     """Truncate a string to `most` characters for a table cell, and make it encodable as UTF-8."""
-    return showable(text if len(text) <= most else f"{text[:most]}…")
+    return printable(text if len(text) <= most else f"{text[:most]}…")
 
 
 def between(start: datetime | None, end: datetime | None) -> str:
@@ -109,7 +109,7 @@ def between(start: datetime | None, end: datetime | None) -> str:
     return age((end - start).total_seconds()) if start and end else ""
 
 
-def showable(text: str, most: int | None = None) -> str:
+def printable(text: str, most: int | None = None) -> str:
     """Escape characters that UTF-8 cannot encode. A string longer than `most` is truncated with a notice."""
     if most is not None and len(text) > most:
         left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}

@@ -1,7 +1,7 @@
 """
 Limits that keep admin queries fast regardless of table size.
 
-Reads run with a statement timeout. Lists count at most `LIMIT` rows and show an estimate above that. Only those rows
+Reads run with a statement timeout. Lists count at most `MAX_COUNT` rows and show an estimate above that. Only those rows
 can be paged through; operators find others by ID, with a filter or by reversing the order. Filters that have no index
 search only the newest `MAX_SCANNED_ROWS` rows.
 """
@@ -22,7 +22,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.time_limit import CANCELED, time_limited
-from django_pgbus.queues.stats import LIMIT
+from django_pgbus.queues.stats import MAX_COUNT
 
 if TYPE_CHECKING:
     AnyPaginator = Paginator[Any]
@@ -61,36 +61,36 @@ def bounded(timeout_ms: int | None = None) -> Iterator[None]:
 
 
 class BoundedPaginator(AnyPaginator):
-    """A paginator that counts and pages through at most `LIMIT` rows."""
+    """A paginator that counts and pages through at most `MAX_COUNT` rows."""
 
     @cached_property
     def found(self) -> int:
-        """Return the number of rows, capped at `LIMIT` + 1."""
+        """Return the number of rows, capped at `MAX_COUNT` + 1."""
         rows: Any = self.object_list
-        return int(rows.order_by().values("pk")[: LIMIT + 1].count())
+        return int(rows.order_by().values("pk")[: MAX_COUNT + 1].count())
 
     @cached_property
     def count(self) -> int:
         """Return the number of rows that can be paged through."""
-        return min(self.found, LIMIT)
+        return min(self.found, MAX_COUNT)
 
     @property
     def more(self) -> bool:
         """Return whether there are rows beyond the last page."""
-        return self.found > LIMIT
+        return self.found > MAX_COUNT
 
     @cached_property
     def shown(self) -> str:
-        """Return the row count for display. Above `LIMIT`, an unfiltered list shows PostgreSQL's estimate."""
+        """Return the row count for display. Above `MAX_COUNT`, an unfiltered list shows PostgreSQL's estimate."""
         rows: Any = self.object_list
         # Fetch PostgreSQL's row estimate even for small tables, so that the number of queries does not depend on the
         # table size.
         estimate = 0 if rows.query.where else int(ESTIMATE.row(table=rows.model._meta.db_table).number)
         if not self.more:
             return formatting.number(self.found)
-        if estimate > LIMIT:
+        if estimate > MAX_COUNT:
             return gettext("about %(number)s") % {"number": formatting.number(_rounded(estimate))}
-        return f"{formatting.number(LIMIT)}+"
+        return f"{formatting.number(MAX_COUNT)}+"
 
 
 def estimated_row_count(model: Any) -> int:

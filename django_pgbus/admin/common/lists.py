@@ -74,14 +74,14 @@ class BoundedChangeList(ChangeList):
         paginator = self.paginator
         assert isinstance(paginator, BoundedPaginator)
         self.shown = paginator.shown
-        self.paging_ends = formatting.number(self.result_count)
-        self.new_frame = NEW_ADMIN_MARKUP
+        self.paging_limit = formatting.number(self.result_count)
+        self.has_new_markup = NEW_ADMIN_MARKUP
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
         if paginator.more or not (self.query or self.has_active_filters):
             # Make Django hide the result count beside the search field, because a capped count would mislead.
             self.full_result_count = self.result_count
-        self.model_admin.furnish(self.result_list)  # type: ignore[attr-defined]
+        self.model_admin.attach_display_data(self.result_list)  # type: ignore[attr-defined]
 
 
 class ChoiceFilter(SimpleListFilter):
@@ -106,7 +106,7 @@ class LinkedValueFilter(ChoiceFilter):
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
         """Return the current value as the only choice."""
         given = self.value()
-        return [(given, formatting.showable(given))] if given else []
+        return [(given, formatting.printable(given))] if given else []
 
 
 class QueueFilter(ChoiceFilter):

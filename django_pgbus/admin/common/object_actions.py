@@ -13,11 +13,11 @@ from django.http import QueryDict
 
 from django_pgbus.diagnostics.job_status import Text
 
-Told = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
+UserMessage = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
 
 
 @dataclass(frozen=True, slots=True)
-class Log:
+class AdminLog:
     """Write admin log entries on behalf of a user."""
 
     user: Any
@@ -32,7 +32,7 @@ class Log:
         LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
 
 
-class KeyDecision(ABC):
+class ObjectAction(ABC):
     """
     An admin action on an object that is identified by the query string, such as a key or a consumer group.
 
@@ -54,7 +54,7 @@ class KeyDecision(ABC):
         """Return the template context of the confirmation page."""
 
     @abstractmethod
-    def carry_out(self, found: Any, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: Any, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Run the action, log it, and yield the messages for the user."""
 
     def confirmed(self, form: QueryDict) -> bool:

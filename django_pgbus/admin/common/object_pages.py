@@ -12,14 +12,14 @@ from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpR
 from django.urls import URLPattern, path
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
-from django_pgbus.admin.common.object_actions import KeyDecision, Log
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.object_actions import AdminLog, ObjectAction
 
 
-class KeyDecidingAdmin(PgbusAdmin):
+class ObjectActionAdmin(PgbusAdmin):
     """A single admin page with a confirmation view per action. The query string identifies the action's object."""
 
-    key_decisions: ClassVar[tuple[KeyDecision, ...]] = ()
+    object_actions: ClassVar[tuple[ObjectAction, ...]] = ()
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
@@ -28,11 +28,11 @@ class KeyDecidingAdmin(PgbusAdmin):
             path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
             *(
                 path(f"{action.name}/", wrap(self._view(action)), name=f"pgbus_{name}_{action.name}")
-                for action in self.key_decisions
+                for action in self.object_actions
             ),
         ]
 
-    def may(self, request: HttpRequest, action: KeyDecision) -> bool:
+    def may(self, request: HttpRequest, action: ObjectAction) -> bool:
         """Return whether the user has all permissions that the action requires, including the view permission."""
         return self.has_all(request, *action.permissions)
 
@@ -41,7 +41,7 @@ class KeyDecidingAdmin(PgbusAdmin):
         user: Any = request.user
         return bool(user.has_perms(permissions))
 
-    def decide_url(self, action: KeyDecision, **query: Any) -> str:
+    def action_url(self, action: ObjectAction, **query: Any) -> str:
         """Return the URL of an action's confirmation page."""
         return f"{self.url(action.name)}?{urlencode(query)}"
 
@@ -49,14 +49,14 @@ class KeyDecidingAdmin(PgbusAdmin):
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
-    def _view(self, action: KeyDecision) -> Callable[..., HttpResponse]:
+    def _view(self, action: ObjectAction) -> Callable[..., HttpResponse]:
         def view(request: HttpRequest) -> HttpResponse:
             return self._handle_action(request, action)
 
         return view
 
-    @within_bounds
-    def _handle_action(self, request: HttpRequest, action: KeyDecision) -> HttpResponse:
+    @with_statement_timeout
+    def _handle_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:
         if not self.may(request, action):
             raise PermissionDenied
         if request.method not in {"GET", "HEAD", "POST"}:
@@ -65,16 +65,16 @@ class KeyDecidingAdmin(PgbusAdmin):
         if found is None:
             self.message_user(request, str(action.gone), messages.WARNING)
         elif request.method == "POST" and action.confirmed(request.POST):
-            for text, level in action.carry_out(found, request.POST, Log(request.user)):
+            for text, level in action.carry_out(found, request.POST, AdminLog(request.user)):
                 self.message_user(request, text, level)
         else:
             return self._confirmation_page(request, action, found)
         return HttpResponseRedirect(self.home(request))
 
-    def _confirmation_page(self, request: HttpRequest, action: KeyDecision, found: Any) -> HttpResponse:
+    def _confirmation_page(self, request: HttpRequest, action: ObjectAction, found: Any) -> HttpResponse:
         context = {
             "crumb": action.label,
-            "key": formatting.showable(action.key(found)),
+            "key": formatting.printable(action.key(found)),
             "back": self.home(request),
             **action.ask(found),
         }

@@ -14,12 +14,12 @@ from django.utils.timezone import is_naive
 INVALID_CHARACTERS: Final = re.compile("[\x00\ud800-\udfff]")
 
 
-def parsed_text(query: QueryDict, name: str, most: int | None = None) -> str:
+def clean_parameter(query: QueryDict, name: str, most: int | None = None) -> str:
     """Return a query parameter without the characters that PostgreSQL rejects, or "" if it is missing."""
     return INVALID_CHARACTERS.sub("", query.get(name, ""))[:most].strip()
 
 
-def parsed_moment(text: str) -> datetime | None:
+def parse_timestamp(text: str) -> datetime | None:
     """Parse an ISO 8601 timestamp, or return None if it is invalid."""
     try:
         found = parse_datetime(text)

@@ -20,7 +20,7 @@ from django.utils.safestring import SafeString
 from django.utils.timezone import is_aware, localtime, make_aware
 from django.utils.translation import gettext
 
-from django_pgbus.admin.common.formatting import age, number, showable
+from django_pgbus.admin.common.formatting import age, number, printable
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
@@ -31,7 +31,7 @@ from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.redaction.scrubbing import Scrubber
 
-MOST_CHARACTERS: Final = 20_000
+MAX_CHARACTERS: Final = 20_000
 MAX_SUMMARY_CHARACTERS: Final = 300
 Tasks = Mapping[str, AnyTask | None]
 
@@ -57,7 +57,7 @@ def arguments(payload: str, task: AnyTask | None) -> str:
         shown = masked(task, args, kwargs)
     except (InvalidPayload, TypeError, ValueError):
         # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
-        return MASK if policy_of(task).sensitive else showable(payload, MOST_CHARACTERS)
+        return MASK if policy_of(task).sensitive else printable(payload, MAX_CHARACTERS)
     return pretty({"args": shown[0], "kwargs": shown[1]})
 
 
@@ -87,7 +87,7 @@ def key_display_name(key: str, stored: str | None) -> str:
 
     If the stored key is hashed or contains a secret, the job's `constraints` column holds a name to show instead.
     """
-    return showable(_constraints(stored).name_of(key))
+    return printable(_constraints(stored).name_of(key))
 
 
 def key_reference(key: str, stored: str | None) -> str:
@@ -111,7 +111,7 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
     try:
         return pretty(value_without(json.loads(stored), scrub))
     except (ValueError, RecursionError):
-        return showable(scrub(stored), MOST_CHARACTERS)
+        return printable(scrub(stored), MAX_CHARACTERS)
 
 
 def attempts(errors: Any, payload: str, task: AnyTask | None) -> list[FailedAttempt]:
@@ -125,7 +125,7 @@ def scrubbed_attempts(errors: Any, scrub: Callable[[str], str]) -> list[FailedAt
     return [_attempt(entry, scrub) for entry in reversed(entries)]
 
 
-def last_line(exception: Any, traceback: Any) -> str:
+def error_summary(exception: Any, traceback: Any) -> str:
     """Return a one-line summary of an error, such as "ValueError: bad date", from its class name and traceback."""
     name = str(exception or "").rpartition(".")[2]
     lines = [line for line in str(traceback or "").splitlines() if line.strip()]
@@ -133,13 +133,13 @@ def last_line(exception: Any, traceback: Any) -> str:
     named = next((line for line in reversed(lines) if name and line.lstrip().split(":")[0].endswith(name)), "")
     summary = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
     text = f"{name}: {summary}" if name and summary else name or summary
-    return showable(text if len(text) <= MAX_SUMMARY_CHARACTERS else f"{text[:MAX_SUMMARY_CHARACTERS]}…")
+    return printable(text if len(text) <= MAX_SUMMARY_CHARACTERS else f"{text[:MAX_SUMMARY_CHARACTERS]}…")
 
 
 def pretty(value: Any) -> str:
     """Return a value as indented JSON, or the mask if it cannot be serialized."""
     try:
-        return showable(json.dumps(value, indent=2, ensure_ascii=False), MOST_CHARACTERS)
+        return printable(json.dumps(value, indent=2, ensure_ascii=False), MAX_CHARACTERS)
     except (ValueError, RecursionError):
         return MASK
 
@@ -148,8 +148,8 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> FailedAttemp
     nth = entry.get("attempt")
     return FailedAttempt(
         number=nth if isinstance(nth, int) else None,
-        exception=showable(str(entry.get("exception") or "")),
-        traceback=showable(scrub(str(entry.get("traceback") or "")), MOST_CHARACTERS),
+        exception=printable(str(entry.get("exception") or "")),
+        traceback=printable(scrub(str(entry.get("traceback") or "")), MAX_CHARACTERS),
         worker=str(entry.get("worker") or ""),
         started_at=_parse_timestamp(entry.get("started_at")),
         failed_at=_parse_timestamp(entry.get("failed_at")),
@@ -160,12 +160,12 @@ def _constraints(stored: str | None) -> Constraints:
     try:
         return constraints.of(stored)
     except Exception:  # The stored value is malformed, for example after a manual edit.
-        return constraints.NONE
+        return constraints.NO_CONSTRAINTS
 
 
 def _key_html(key: str, description: str) -> SafeString:
     return format_html(
-        '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', showable(key), description
+        '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', printable(key), description
     )
 
 

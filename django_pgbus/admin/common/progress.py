@@ -61,14 +61,14 @@ class ActionProgress:
         return replace(self, done=self.done + done, left=left, after=ids[-1] if ids else self.after, over=over)
 
     @property
-    def gone_through(self) -> int:
+    def processed(self) -> int:
         """Return the number of jobs processed so far, whether changed or not."""
         return self.done + self.left
 
     @property
     def most(self) -> int:
         """Return the maximum of the progress bar. It can exceed `total`, because an estimate may be too low."""
-        return max(self.total, self.gone_through, 1)
+        return max(self.total, self.processed, 1)
 
     @property
     def text(self) -> str:
@@ -110,7 +110,7 @@ def count_selection(paginator: Any) -> tuple[int, bool]:
     return max(number - 1, 0 if rows.query.where else estimated_row_count(rows.model)), True
 
 
-def log_together(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
+def log_bulk_action(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
     """Write a single admin log entry for all rows of one transaction, with their count and ids."""
     ids = sorted(row.pk for row in rows)
     text = ngettext("%(log)s %(number)s job: %(ids)s", "%(log)s %(number)s jobs: %(ids)s", len(ids))

@@ -23,7 +23,7 @@ logger = logging.getLogger("django_pgbus")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Found:
+class LoadedSections:
     """
     The results of loading a page's sections.
 
@@ -38,7 +38,7 @@ class Found:
         return self.parts.get(name)
 
 
-def read(parts: Mapping[str, Callable[[], Any]]) -> Found:
+def read(parts: Mapping[str, Callable[[], Any]]) -> LoadedSections:
     """Call each section's loader, and return the results and the failures."""
     found: dict[str, Any] = {}
     unread: dict[str, bool] = {}
@@ -59,4 +59,4 @@ def read(parts: Mapping[str, Callable[[], Any]]) -> Found:
             if len(left) == before:  # BEGIN failed, so the database is unreachable. Skip the remaining sections.
                 unread.update(dict.fromkeys(left, False))
                 break
-    return Found(parts=found, unread=unread)
+    return LoadedSections(parts=found, unread=unread)

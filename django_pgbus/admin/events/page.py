@@ -19,17 +19,17 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import within_bounds
+from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.event_payloads import why_skipped
-from django_pgbus.admin.common.filters import parsed_event
-from django_pgbus.admin.common.markup import shown_path
-from django_pgbus.admin.common.object_pages import KeyDecidingAdmin
-from django_pgbus.admin.common.params import parsed_text
+from django_pgbus.admin.common.filters import parse_event_id
+from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.object_pages import ObjectActionAdmin
+from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.events.unbind import UNBIND
 from django_pgbus.admin.jobs.dead_letters import last_errors
 from django_pgbus.admin.jobs.event_copies import copy_rows, visible
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
@@ -50,33 +50,33 @@ SKIP_REASON_LABELS: Final = {
 }
 
 
-class EventsAdmin(KeyDecidingAdmin):
+class EventsAdmin(ObjectActionAdmin):
     """The Events page. A section that lists jobs is shown only to users who may view the matching job lists."""
 
-    key_decisions = (UNBIND,)
+    object_actions = (UNBIND,)
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Show all events, the results of a search, or a single event if the search term is an event id."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        search = parsed_text(request.GET, "q", MAX_SEARCH_LENGTH)
-        now = job_status.situation()
-        event = parsed_event(search)
+        search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
+        now = job_status.read_snapshot()
+        event = parse_event_id(search)
         found = self._list_context(request, search, now) if event is None else self._event_context(request, event, now)
         context = {
             "title": _("Events"),
-            "search": formatting.showable(search),
+            "search": formatting.printable(search),
             "all_url": self.url("changelist"),
-            "reach": formatting.number(stats.REACH) if search and event is None else "",
+            "reach": formatting.number(stats.MAX_SEARCHED_ROWS) if search and event is None else "",
             **found,
         }
         return self.page(request, "events.html", {**context, **(extra_context or {})})
 
-    def _event_context(self, request: HttpRequest, event: UUID, now: Situation) -> dict[str, Any]:
+    def _event_context(self, request: HttpRequest, event: UUID, now: SystemSnapshot) -> dict[str, Any]:
         """Return the context for one event: its jobs (one per handler), and which idempotent handlers have claimed it."""
-        copies = visible(self, request, stats.copies(event, stats.MOST_COPIES + 1))
-        shown = copies[: stats.MOST_COPIES]
+        copies = visible(self, request, stats.copies(event, stats.MAX_COPIES + 1))
+        shown = copies[: stats.MAX_COPIES]
         more = len(copies) > len(shown)
         claims = claim_stats.claims_of(event) if self.has_all(request, VIEW_CLAIMS) else None
         return {
@@ -89,7 +89,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "claims": None if claims is None else {"rows": [self._claim(request, claim, now) for claim in claims]},
         }
 
-    def _list_context(self, request: HttpRequest, search: str, now: Situation) -> dict[str, Any]:
+    def _list_context(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
         """Return the context for every section that the user may view."""
         pending = dead = processed = None
         if self._can_view(request, Message, Delayed):
@@ -100,7 +100,7 @@ class EventsAdmin(KeyDecidingAdmin):
         if self._can_view(request, Archived):
             lists = [(_("Finished jobs"), Archived)]
             processed = self._section(request, stats.processed(search, MAX_ROWS + 1), now, lists)
-        unrouted = claim_stats.unrouted(search, claim_stats.MOST_TOPICS + 1)
+        unrouted = claim_stats.unrouted(search, claim_stats.MAX_TOPICS + 1)
         # The numbers of events that handlers skipped as duplicates. They cannot be filtered, so a search hides them.
         skipped = [] if search else [one for one in claim_stats.skipped() if one.number]
         return {
@@ -128,7 +128,7 @@ class EventsAdmin(KeyDecidingAdmin):
         return all(self.link(request, model) for model in models)
 
     def _section(
-        self, request: HttpRequest, copies: list[Copy], now: Situation, lists: Sequence[tuple[Any, type[Model]]]
+        self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot, lists: Sequence[tuple[Any, type[Model]]]
     ) -> dict[str, Any]:
         return {
             "rows": self._rows(request, copies[:MAX_ROWS], now),
@@ -136,7 +136,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "lists": [{"label": label, "url": self.link(request, model, kind="events")} for label, model in lists],
         }
 
-    def _rows(self, request: HttpRequest, copies: list[Copy], now: Situation) -> list[dict[str, Any]]:
+    def _rows(self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot) -> list[dict[str, Any]]:
         rows = copy_rows(self, request, copies, now)
         errors = last_errors([copy.id for copy in copies if copy.place == "dead"])
         for row, copy in zip(rows, copies, strict=True):
@@ -159,7 +159,7 @@ class EventsAdmin(KeyDecidingAdmin):
 
     # --- claims -------------------------------------------------------------------------------------------
 
-    def _claims(self, request: HttpRequest, search: str, now: Situation) -> dict[str, Any] | None:
+    def _claims(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any] | None:
         if not self.has_all(request, VIEW_CLAIMS):
             return None
         counts = claim_stats.counts()
@@ -172,7 +172,7 @@ class EventsAdmin(KeyDecidingAdmin):
             "completed": formatting.count(counts.completed),
         }
 
-    def _claim(self, request: HttpRequest, claim: ClaimStats, now: Situation) -> dict[str, Any]:
+    def _claim(self, request: HttpRequest, claim: ClaimStats, now: SystemSnapshot) -> dict[str, Any]:
         """Return the row for an idempotency claim: the record that a handler is processing or has processed an event."""
         if claim.completed_at is not None:
             kind, state = "ready", gettext("completed %(time)s") % {"time": formatting.clock(claim.completed_at)}
@@ -192,7 +192,7 @@ class EventsAdmin(KeyDecidingAdmin):
             text = gettext("running, leased until %(time)s")
             kind, state = "running", text % {"time": formatting.clock(claim.leased_until)}
         return {
-            "path": shown_path(claim.handler),
+            "path": path_html(claim.handler),
             "event": str(claim.event_id),
             "event_url": self.link(request, Subscription, q=claim.event_id),
             "kind": kind,
@@ -205,38 +205,38 @@ class EventsAdmin(KeyDecidingAdmin):
 
     # --- subscriptions ------------------------------------------------------------------------------------
 
-    def _subscriptions(self, request: HttpRequest, search: str, now: Situation) -> dict[str, Any]:
-        found = stats.subscriptions(search, stats.MOST_SUBSCRIPTIONS + 1)
+    def _subscriptions(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
+        found = stats.subscriptions(search, stats.MAX_SUBSCRIPTIONS + 1)
         may_unbind = self.may(request, UNBIND)
-        shown = found[: stats.MOST_SUBSCRIPTIONS]
+        shown = found[: stats.MAX_SUBSCRIPTIONS]
         return {
             "rows": [self._subscription(one, now, may_unbind=may_unbind) for one in shown],
             "may_unbind": may_unbind,
             "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
         }
 
-    def _subscription(self, one: SubscriptionStats, now: Situation, *, may_unbind: bool) -> dict[str, Any]:
+    def _subscription(self, one: SubscriptionStats, now: SystemSnapshot, *, may_unbind: bool) -> dict[str, Any]:
         return {
-            "pattern": formatting.showable(one.pattern),
-            "path": shown_path(one.handler),
-            "name": formatting.showable(one.handler),
+            "pattern": formatting.printable(one.pattern),
+            "path": path_html(one.handler),
+            "name": formatting.printable(one.handler),
             "importable": handler_at(one.handler) is not None,
             "idempotent": one.idempotent,
-            "queue": formatting.showable(one.queue),
+            "queue": formatting.printable(one.queue),
             "serving": _serving(one.queue, now),
-            "declared": formatting.moment(one.declared_at),
-            "unbind_url": self.decide_url(UNBIND, handler=one.handler, pattern=one.pattern) if may_unbind else "",
+            "declared": formatting.timestamp(one.declared_at),
+            "unbind_url": self.action_url(UNBIND, handler=one.handler, pattern=one.pattern) if may_unbind else "",
         }
 
     # --- topics with no handler ---------------------------------------------------------------------------
 
-    def _unhandled(self, found: list[claim_stats.Unrouted]) -> dict[str, Any]:
-        shown = found[: claim_stats.MOST_TOPICS]
+    def _unhandled(self, found: list[claim_stats.UnroutedTopic]) -> dict[str, Any]:
+        shown = found[: claim_stats.MAX_TOPICS]
         handled = stats.handled(one.topic for one in shown)
         return {
             "rows": [
                 {
-                    "topic": formatting.showable(one.topic),
+                    "topic": formatting.printable(one.topic),
                     "number": formatting.count(one.number),
                     "last": formatting.clock(one.last_at),
                     "handled": one.topic in handled,
@@ -247,7 +247,7 @@ class EventsAdmin(KeyDecidingAdmin):
         }
 
 
-def _serving(queue: str, now: Situation) -> dict[str, str]:
+def _serving(queue: str, now: SystemSnapshot) -> dict[str, str]:
     """Return the label and colour that show whether the queue is paused, served by a worker, or not served."""
     if queue in now.pauses.queues:
         return {"kind": "waiting", "state": gettext("paused")}

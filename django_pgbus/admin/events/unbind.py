@@ -12,14 +12,14 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.locks.actions import KeyDecision, Log, Told
+from django_pgbus.admin.common.object_actions import AdminLog, ObjectAction, UserMessage
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import subscriptions
 from django_pgbus.events.models import Subscription
 
 
-class Unbind(KeyDecision):
+class Unbind(ObjectAction):
     """Remove the subscription of one handler to one pattern."""
 
     name = "unbind"
@@ -54,7 +54,7 @@ class Unbind(KeyDecision):
             "destroys": True,
         }
 
-    def carry_out(self, found: Subscription, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: Subscription, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Remove the subscription and write the admin log entry in one transaction."""
         named = _named(found)
         with transaction.atomic(using=database()):
@@ -71,4 +71,4 @@ UNBIND: Final = Unbind()
 
 
 def _named(found: Subscription) -> dict[str, str]:
-    return {"handler": formatting.showable(found.handler), "pattern": formatting.showable(found.pattern)}
+    return {"handler": formatting.printable(found.handler), "pattern": formatting.printable(found.pattern)}

@@ -19,9 +19,9 @@ WIDTH: Final = 1000
 HEIGHT: Final = 100
 GAP: Final = 0.12  # space between bars, as a fraction of a bar's width
 LABEL_COUNT: Final = 5  # The number of labels on the time axis.
-STEPS: Final = (1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10)  # The y-axis ends at one of these, times a power of ten.
+AXIS_STEPS: Final = (1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10)  # The y-axis ends at one of these, times a power of ten.
 # Round durations, in seconds, at which the y-axis of a duration chart can end.
-TIMES: Final = (0.01, 0.05, 0.1, 0.5, 1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)
+TIME_STEPS_SECONDS: Final = (0.01, 0.05, 0.1, 0.5, 1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)
 
 Tick = Callable[[datetime], str]  # formats a label on the time axis
 
@@ -52,7 +52,7 @@ def sparkline(values: Sequence[float]) -> dict[str, str]:
 def stacked(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> dict[str, Any]:
     """Return a stacked bar chart with one bar per timestamp."""
     sums = [sum(value or 0 for value in at) for at in zip(*(one.values for one in series), strict=True)]
-    top = _rounded_up(max(sums, default=0), STEPS)
+    top = _rounded_up(max(sums, default=0), AXIS_STEPS)
     bar_width = WIDTH / max(1, len(times))
     below = [0.0] * len(times)
     shapes = []
@@ -74,7 +74,7 @@ def stacked(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> 
 def lines(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> dict[str, Any]:
     """Return a line chart of durations in seconds. A value of None leaves a gap in the line."""
     largest = max((value for one in series for value in one.values if value is not None), default=0.0)
-    top = next((limit for limit in TIMES if limit >= largest), 0) or _rounded_up(largest, STEPS)
+    top = next((limit for limit in TIME_STEPS_SECONDS if limit >= largest), 0) or _rounded_up(largest, AXIS_STEPS)
     bar_width = WIDTH / max(1, len(times))
     shapes = []
     for one in series:
@@ -98,7 +98,9 @@ def _chart(
     format_value: Callable[[float], str],
 ) -> dict[str, Any]:
     """Return a chart's template context: `shapes` plus the legend, axis labels, tooltips and table of values."""
-    cells = [[formatting.NOTHING if value is None else format_value(value) for value in one.values] for one in series]
+    cells = [
+        [formatting.EMPTY_VALUE if value is None else format_value(value) for value in one.values] for one in series
+    ]
     rows = [
         {"at": formatting.clock(at), "cells": list(row_cells)}
         for at, row_cells in zip(times, zip(*cells, strict=True), strict=True)

@@ -17,9 +17,9 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
-from django_pgbus.admin.common.markup import shown_path
-from django_pgbus.admin.common.params import parsed_text
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.insights import charts
 from django_pgbus.admin.insights.charts import Series
 from django_pgbus.diagnostics.job_status import Text
@@ -58,8 +58,8 @@ class InsightFilters:
         return cls(
             window=Window(window) if window in set(Window) else Window.HOUR,
             order=order if order in stats.ORDERS else "run_seconds",
-            task=parsed_text(request.GET, "task", MAX_FILTER_LENGTH),
-            queue=parsed_text(request.GET, "queue", MAX_FILTER_LENGTH),
+            task=clean_parameter(request.GET, "task", MAX_FILTER_LENGTH),
+            queue=clean_parameter(request.GET, "queue", MAX_FILTER_LENGTH),
         )
 
     def url(self, **changes: Any) -> str:
@@ -77,7 +77,7 @@ class InsightsAdmin(PgbusAdmin):
         view = self.admin_site.admin_view(self.changelist_view)
         return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Show the statistics for the selected time window, optionally for one task or queue."""
         if not self.has_view_permission(request):
@@ -95,8 +95,8 @@ class InsightsAdmin(PgbusAdmin):
             ],
             "window": filters.window.value,
             "order": filters.order,
-            "task": formatting.showable(filters.task),
-            "queue": formatting.showable(filters.queue),
+            "task": formatting.printable(filters.task),
+            "queue": formatting.printable(filters.queue),
             "all_url": filters.url(task="", queue=""),
             "cards": list(_cards(overall, filters.window)),
             "charts": _charts(points, filters.window) if overall.number else [],
@@ -121,7 +121,7 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
     }
     yield {
         "label": _("failed"),
-        "number": formatting.percent(runs.failure_rate) if runs.number else formatting.NOTHING,
+        "number": formatting.percent(runs.failure_rate) if runs.number else formatting.EMPTY_VALUE,
         "note": gettext("%(failed)s with a retry, %(dead)s permanently")
         % {"failed": formatting.number(runs.failed), "dead": formatting.number(runs.dead)},
     }
@@ -151,14 +151,14 @@ def _row(runs: Runs, filters: InsightFilters, by: str) -> dict[str, Any]:
     name = runs.task if by == "task" else runs.queue
     failed = ngettext("%(number)s attempt", "%(number)s attempts", runs.failed + runs.dead)
     return {
-        "name": formatting.showable(name) or gettext("others"),
-        "path": shown_path(name) if by == "task" and name else "",
+        "name": formatting.printable(name) or gettext("others"),
+        "path": path_html(name) if by == "task" and name else "",
         "url": filters.url(**{by: name}) if name else "",
         "chosen": bool(name) and name == getattr(filters, by),
         "event": runs.event,
         "number": formatting.number(runs.number),
         "per_minute": formatting.decimal(runs.number * MINUTE / filters.window.seconds),
-        "failed": formatting.percent(runs.failure_rate) if runs.number else formatting.NOTHING,
+        "failed": formatting.percent(runs.failure_rate) if runs.number else formatting.EMPTY_VALUE,
         "failures": failed % {"number": formatting.number(runs.failed + runs.dead)} if runs.failed or runs.dead else "",
         "time": formatting.age(runs.run_seconds),
         "run": [_seconds(runs.run_percentile(q)) for q in (0.5, 0.95, 0.99)],
@@ -168,7 +168,7 @@ def _row(runs: Runs, filters: InsightFilters, by: str) -> dict[str, Any]:
 
 
 def _seconds(value: float | None) -> str:
-    return formatting.NOTHING if value is None else formatting.age(value)
+    return formatting.EMPTY_VALUE if value is None else formatting.age(value)
 
 
 # --- charts -------------------------------------------------------------------------------------------------

@@ -24,13 +24,13 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.actions import LISTED, SEEN_AT_FIELD, JobAction, JobActionAdmin
-from django_pgbus.admin.common.base import within_bounds
-from django_pgbus.admin.common.filters import parsed_event
+from django_pgbus.admin.common.actions import MAX_LISTED_JOBS, SEEN_AT_FIELD, JobAction, JobActionAdmin
+from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.filters import parse_event_id
 from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, PageTimeoutError, bounded
 from django_pgbus.admin.common.lists import NEWEST_ONLY_NOTICE
-from django_pgbus.admin.common.markup import shown_path
-from django_pgbus.admin.common.params import parsed_moment, parsed_text
+from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
@@ -42,21 +42,21 @@ from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.observability import key_names
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.queues.stats import LIMIT, pauses
+from django_pgbus.queues.stats import MAX_COUNT, pauses
 from django_pgbus.tasks import stats
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.tasks.stats import AtKey, Job, Look
+from django_pgbus.tasks.stats import KeyUsers, ListedJob, SearchResult
 
 MODELS: Final[dict[str, type[Model]]] = {
-    stats.LINE: Message,
+    stats.MESSAGES: Message,
     stats.DELAYED: Delayed,
     stats.PARKED: BlockedExecution,
     stats.DEAD: DeadLetter,
     stats.DONE: Archived,
 }
 TABLE_LABELS: Final[dict[str, Text]] = {
-    stats.LINE: _("ready and running jobs"),
+    stats.MESSAGES: _("ready and running jobs"),
     stats.DELAYED: _("delayed jobs"),
     stats.PARKED: _("parked jobs"),
     stats.DEAD: _("dead letters"),
@@ -75,7 +75,7 @@ ACTION_LABELS: Final[dict[str, Text]] = {
 }
 
 
-NO_KEY_MATCHES: Final = AtKey()
+NO_KEY_MATCHES: Final = KeyUsers()
 Note = dict[str, Text]
 
 
@@ -86,7 +86,7 @@ class JobPage:
     ids: Sequence[int]
     notes: list[Note]
     below: int | None = None
-    key: AtKey = NO_KEY_MATCHES
+    key: KeyUsers = NO_KEY_MATCHES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +95,7 @@ class TableSelection:
 
     admin: JobActionAdmin
     action: JobAction
-    jobs: Sequence[Job]
+    jobs: Sequence[ListedJob]
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,7 @@ class AllJobsAdmin(BaseJobAdmin):
         """Render the combined list or, if a filter is set, Django's change list of ready and running jobs."""
         return self.all_jobs(request) if self.shows_all(request) else super().changelist_view(request, extra_context)
 
-    @within_bounds
+    @with_statement_timeout
     def all_jobs(self, request: HttpRequest) -> HttpResponse:
         """Render the combined list on GET, and handle an action on the selected jobs on POST."""
         if not self.has_view_permission(request):
@@ -136,16 +136,16 @@ class AllJobsAdmin(BaseJobAdmin):
 
     def _list(self, request: HttpRequest) -> HttpResponse:
         """Render one page of the combined list: the newest jobs, or those that match the search."""
-        search = parsed_text(request.GET, "q")
+        search = clean_parameter(request.GET, "q")
         places = [place for place in stats.OPEN if self.link(request, MODELS[place])]
-        below = parsed_id(request.GET.get("below", "")) or stats.NEWEST_OF_ALL
+        below = parsed_id(request.GET.get("below", "")) or stats.MAX_JOB_ID
         found = self._searched(request, places, search, below) if search else self._newest(places, below)
         rows = list(self._rows(request, found)) if found.ids else []
         older = {**({"q": search} if search else {}), "below": found.below}
         context = {
             "title": _("Jobs"),
             "tabs": tabs(self, request, ALL),
-            "search": formatting.showable(search),
+            "search": formatting.printable(search),
             "rows": rows,
             "notes": found.notes,
             "actions": [
@@ -154,7 +154,7 @@ class AllJobsAdmin(BaseJobAdmin):
                 if any(self._actions_by_table(request, name).values())
             ],
             "first_url": f"?{urlencode({'q': search})}" if search else self.url("changelist"),
-            "is_first": below == stats.NEWEST_OF_ALL,
+            "is_first": below == stats.MAX_JOB_ID,
             "older_url": f"?{urlencode(older)}" if found.below else "",
             "finished_url": self.link(request, Archived, q=search) if search else "",
         }
@@ -173,12 +173,12 @@ class AllJobsAdmin(BaseJobAdmin):
         """
         if (pk := parsed_id(search)) is not None:
             return JobPage(ids=[pk], notes=[])
-        if (event := parsed_event(search)) is not None:
+        if (event := parse_event_id(search)) is not None:
             copies = event_stats.copies(event, PER_PAGE)
             url = self.link(request, Subscription, q=event)
             leads: Note = {"text": _("This is an event ID. View the status of the event."), "url": url}
             return JobPage(ids=[copy.id for copy in copies], notes=[leads] if url else [])
-        key = self._at_key(request, search) if below == stats.NEWEST_OF_ALL else NO_KEY_MATCHES
+        key = self._at_key(request, search) if below == stats.MAX_JOB_ID else NO_KEY_MATCHES
         result, notes = _query_tables(
             lambda some: stats.named(search, some, PER_PAGE + 1, MAX_SCANNED_ROWS, below), places
         )
@@ -193,19 +193,19 @@ class AllJobsAdmin(BaseJobAdmin):
             key=key,
         )
 
-    def _at_key(self, request: HttpRequest, search: str) -> AtKey:
+    def _at_key(self, request: HttpRequest, search: str) -> KeyUsers:
         """Return the jobs and batches that hold or wait for a uniqueness or concurrency key, if the user may view them."""
         user: Any = request.user
         found = stats.at_key(secret_keys.resolve(search), PER_PAGE)
         unique = user.has_perm("pgbus.view_uniquenesskey")
-        return AtKey(
+        return KeyUsers(
             parked=found.parked if self.link(request, BlockedExecution) else (),
             slots=found.slots if user.has_perm("pgbus.view_semaphore") else (),
             locks=found.locks if unique else (),
             batches=found.batches if unique else (),
         )
 
-    def _key_notices(self, request: HttpRequest, search: str, key: AtKey) -> Iterator[Note]:
+    def _key_notices(self, request: HttpRequest, search: str, key: KeyUsers) -> Iterator[Note]:
         """Yield notices about the jobs and batches that hold or wait for the searched key."""
         locks = self.link(request, Semaphore, q=search)
         if key.slots:
@@ -230,21 +230,21 @@ class AllJobsAdmin(BaseJobAdmin):
         """Yield a template row for each job on the page, with its status and the reason for it."""
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
         jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
-        now = job_status.situation()
-        paths = {(job.task, job_labels.of_event(job)) for job in jobs}
+        now = job_status.read_snapshot()
+        paths = {(job.task, job_labels.is_event_copy(job)) for job in jobs}
         codes = {(path, of_event): job_labels.code_at(path, of_event=of_event) for path, of_event in paths}
         for job in jobs:
-            code = codes[job.task, job_labels.of_event(job)]
+            code = codes[job.task, job_labels.is_event_copy(job)]
             status = job_labels.standing(job, now, has_code=code is not None)
             when, moment = job_labels.when(job, now.pauses.now)
             yield {
                 "id": str(job.id),
                 "text": formatting.shortened(str(job), 200),
                 "url": self.link(request, MODELS[job.place], "change", quote(job.id)),
-                "path": shown_path(job.task),
+                "path": path_html(job.task),
                 "found": code is not None,
                 "topic": _topic(job),
-                "queue": formatting.showable(job.queue),
+                "queue": formatting.printable(job.queue),
                 "standing": status,
                 "why": job_labels.why(job, status, code),
                 "key": job_labels.key(job),
@@ -278,7 +278,7 @@ class AllJobsAdmin(BaseJobAdmin):
         table_actions = self._actions_by_table(request, name)
         if not any(table_actions.values()):
             raise PermissionDenied
-        ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:LIMIT] if (pk := parsed_id(text))]
+        ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:MAX_COUNT] if (pk := parsed_id(text))]
         jobs = stats.jobs(ids, [place for place in table_actions if self.link(request, MODELS[place])]) if ids else []
         if not jobs:
             text = gettext("Nothing was changed. The selected jobs have finished or no longer exist.")
@@ -289,7 +289,7 @@ class AllJobsAdmin(BaseJobAdmin):
         if request.POST.get("post") != "yes" and selections:
             return self._confirm_selection(request, name, ids, selections, not_applicable)
         for one in selections:
-            seen = parsed_moment(request.POST.get(SEEN_AT_FIELD, ""))
+            seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
             counts = one.admin.carry_out(request, one.action, [job.id for job in one.jobs], seen)
             one.admin.show_messages(request, counts)
         for number, message_for in (
@@ -313,8 +313,10 @@ class AllJobsAdmin(BaseJobAdmin):
         warnings = dict.fromkeys(str(one.action.warning) for one in selections)
         first = selections[0].action
         rows = [
-            SelectedJob(formatting.showable(str(job)), job_labels.code_at(job.task, of_event=job_labels.of_event(job)))
-            for job in jobs[:LISTED]
+            SelectedJob(
+                formatting.printable(str(job)), job_labels.code_at(job.task, of_event=job_labels.is_event_copy(job))
+            )
+            for job in jobs[:MAX_LISTED_JOBS]
         ]
         context = {
             "title": first.question(len(jobs)),
@@ -336,7 +338,7 @@ class AllJobsAdmin(BaseJobAdmin):
 
 
 def _group_by_table(
-    jobs: Sequence[Job], table_actions: dict[str, tuple[JobActionAdmin, JobAction] | None]
+    jobs: Sequence[ListedJob], table_actions: dict[str, tuple[JobActionAdmin, JobAction] | None]
 ) -> Iterator[TableSelection]:
     """Group the jobs by table, and omit those to which the action does not apply."""
     for place, table_action in table_actions.items():
@@ -367,14 +369,14 @@ def _already_ended_message(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def _topic(job: Job) -> Text:
+def _topic(job: ListedJob) -> Text:
     """Return the topic of the event that the job delivers, or "" if the job runs a task."""
-    if not job_labels.of_event(job):
+    if not job_labels.is_event_copy(job):
         return ""
-    return _("without a topic") if job.topic is None else formatting.showable(job.topic)
+    return _("without a topic") if job.topic is None else formatting.printable(job.topic)
 
 
-def _holds(job: Job, key: AtKey) -> str:
+def _holds(job: ListedJob, key: KeyUsers) -> str:
     if job.id in key.slots:
         return gettext("Holds a slot of this key.")
     return gettext("Holds this uniqueness key.") if job.id in key.locks else ""
@@ -384,13 +386,15 @@ def _capped_count(number: int) -> str:
     return f"{formatting.number(number)}{'+' if number >= PER_PAGE else ''}"
 
 
-def _query_tables(read: Callable[[Sequence[str]], Look], places: Sequence[str]) -> tuple[Look, list[Note]]:
+def _query_tables(
+    read: Callable[[Sequence[str]], SearchResult], places: Sequence[str]
+) -> tuple[SearchResult, list[Note]]:
     """Query all tables together. After a timeout, query each separately and add a notice for any that times out again."""
     try:
         with bounded(QUICK_TIMEOUT_MS):
             return read(places), []
     except PageTimeoutError:
-        results: list[Look] = []
+        results: list[SearchResult] = []
         notes: list[Note] = []
         for place in places:
             try:
@@ -401,4 +405,4 @@ def _query_tables(read: Callable[[Sequence[str]], Look], places: Sequence[str]) 
                 notes.append({"text": text, "url": ""})
         ids = {id for result in results for id in result.ids}
         unseen = max((result.unseen for result in results if result.unseen is not None), default=None)
-        return Look(ids=sorted(ids, reverse=True)[: PER_PAGE + 1], unseen=unseen), notes
+        return SearchResult(ids=sorted(ids, reverse=True)[: PER_PAGE + 1], unseen=unseen), notes

@@ -21,9 +21,9 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.filters import EVENT_ORDERING, filter_by_event, parsed_event, selects_event_copies
+from django_pgbus.admin.common.filters import EVENT_ORDERING, filter_by_event, parse_event_id, selects_event_copies
 from django_pgbus.admin.common.lists import LinkedValueFilter
-from django_pgbus.admin.common.markup import shown_path, shown_standing
+from django_pgbus.admin.common.markup import path_html, status_html
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.labels import code_at
@@ -33,7 +33,7 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Standing, Text
+from django_pgbus.diagnostics.job_status import DisplayStatus, Text
 from django_pgbus.observability import key_names
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
@@ -56,7 +56,7 @@ MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
     Archived: _("Job %(id)s is finished."),
     DeadLetter: _("Job %(id)s is a dead letter."),
 }
-MOST_OF_A_DESCRIPTION: Final = 200
+MAX_DESCRIPTION_CHARACTERS: Final = 200
 
 
 class BatchFilter(LinkedValueFilter):
@@ -92,7 +92,7 @@ class BaseJobAdmin(EventCopiesAdmin):
     def searches_text(self, term: str) -> bool:
         """Return whether the search term must be matched against task paths and topics, which are not indexed."""
         term = term.strip()
-        return bool(term) and parsed_id(term) is None and parsed_event(term) is None
+        return bool(term) and parsed_id(term) is None and parse_event_id(term) is None
 
     def get_ordering(self, request: HttpRequest) -> Any:
         """Return the ordering. A batch's jobs and jobs that deliver events come newest first, to match their indexes."""
@@ -109,13 +109,13 @@ class BaseJobAdmin(EventCopiesAdmin):
             return queryset, False
         if (pk := parsed_id(term)) is not None:
             return queryset.filter(pk=pk), False
-        if (event := parsed_event(term)) is not None:
+        if (event := parse_event_id(term)) is not None:
             return filter_by_event(queryset, event), False
         return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False
 
-    def finish_list(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add the state tabs. If a searched job id is in another table, add a link to that job."""
-        super().finish_list(request, context)
+        super().extend_list_context(request, context)
         listed: Any = context["cl"]
         context["pgbus_tabs"] = tabs(self, request, tab_of(self, request))
         if not listed.result_list and (pk := parsed_id(listed.query.strip())):
@@ -129,31 +129,31 @@ class BaseJobAdmin(EventCopiesAdmin):
     @admin.display(description=_("task"))
     def task_path(self, obj: Any) -> SafeString:
         """Return the task's path, with a warning if it cannot be imported, and the topic if the job delivers an event."""
-        shown = shown_path(obj.task)
+        shown = path_html(obj.task)
         if obj.found_task is None:
             shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
         if not is_copy(obj):
             return shown
-        topic = _("without a topic") if obj.topic is None else formatting.showable(obj.topic)
+        topic = _("without a topic") if obj.topic is None else formatting.printable(obj.topic)
         return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic)
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
         """Return the job's status label."""
-        return shown_standing(obj.standing)
+        return status_html(obj.standing)
 
     @admin.display(description=_("enqueued at"))
     def enqueued(self, obj: Any) -> str:
         """Return when the job was first enqueued."""
-        return formatting.moment(obj.enqueued_at)
+        return formatting.timestamp(obj.enqueued_at)
 
     # --- detail page --------------------------------------------------------------------------------------
 
-    def furnish(self, rows: Sequence[Any]) -> None:
+    def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Attach to each row its status and its task or handler (None if the import fails), and mask secret keys."""
         paths = {_import_key(row) for row in rows}
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
-        situation = job_status.situation()
+        situation = job_status.read_snapshot()
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
         masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
         for row in rows:
@@ -163,7 +163,7 @@ class BaseJobAdmin(EventCopiesAdmin):
             row.situation = situation
             row.standing = self.standing(row)
 
-    def standing(self, row: Any) -> Standing | None:
+    def standing(self, row: Any) -> DisplayStatus | None:
         """Return the status of a row. Subclasses override this; None means that no status is shown."""
         return None
 
@@ -171,18 +171,18 @@ class BaseJobAdmin(EventCopiesAdmin):
         """Return the job with its display data attached."""
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
-            self.furnish([obj])
+            self.attach_display_data([obj])
             obj.batch_shown = self._batch(request, obj.batch_id)
             obj.event_shown = self.event_link(request, obj.event_id)
         return obj
 
-    def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add the job's status, action buttons, failed attempts, timeline and locks to the context."""
-        super().finish_page(request, context)
+        super().extend_detail_context(request, context)
         job: Any = context["original"]
         context |= {
             "title": gettext("Job %(id)s") % {"id": job.pk},
-            "subtitle": formatting.showable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
+            "subtitle": formatting.printable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
             "pgbus_standing": job.standing,
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
@@ -194,12 +194,12 @@ class BaseJobAdmin(EventCopiesAdmin):
     def _attempts(self, job: Any) -> list[dict[str, Any]]:
         return [
             {
-                "title": payloads.last_line(attempt.exception, attempt.traceback),
+                "title": payloads.error_summary(attempt.exception, attempt.traceback),
                 "exception": attempt.exception,
                 "number": attempt.number,
                 "traceback": attempt.traceback,
                 "worker": job.situation.name_of(attempt.worker),
-                "failed_at": formatting.moment(attempt.failed_at),
+                "failed_at": formatting.timestamp(attempt.failed_at),
                 "ran_for": formatting.between(attempt.started_at, attempt.failed_at),
             }
             for attempt in _failed_attempts(job)
@@ -255,11 +255,11 @@ class BaseJobAdmin(EventCopiesAdmin):
             return ""
         if not (url := self.link(request, Batch, "change", quote(id))):
             return str(id)
-        start = Left("description", MOST_OF_A_DESCRIPTION + 1)
+        start = Left("description", MAX_DESCRIPTION_CHARACTERS + 1)
         found = list(Batch.objects.using(database()).filter(pk=id).values_list(start, flat=True))
         if not found:
             return format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
-        described = formatting.shortened(found[0], MOST_OF_A_DESCRIPTION)
+        described = formatting.shortened(found[0], MAX_DESCRIPTION_CHARACTERS)
         return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described)
 
     # --- jobs in other tables -----------------------------------------------------------------------------

@@ -20,16 +20,16 @@ from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
 from django_pgbus.admin.common.filters import EventFilter, EventsFilter
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
-from django_pgbus.admin.common.markup import end
+from django_pgbus.admin.common.markup import dead_letter_summary
 from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
 from django_pgbus.conf import database
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Standing
+from django_pgbus.diagnostics.job_status import DisplayStatus
 from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import Entered, HeldElsewhere, LimitReached
+from django_pgbus.tasks.outcomes import AdmissionResult, KeyConflict, LimitReached
 
 # If dead letters cannot be requeued, this many get a message each. The rest are only counted.
 MAX_REPORTED_REJECTIONS: Final = 10
@@ -47,27 +47,27 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     ]
 
 
-def _rejection_outcomes(refused: Mapping[int, Entered]) -> Iterator[ActionOutcome]:
+def _rejection_outcomes(refused: Mapping[int, AdmissionResult]) -> Iterator[ActionOutcome]:
     """Yield why each of the first few dead letters was not redriven, then one outcome that counts the rest."""
     named = sorted(refused)[:MAX_REPORTED_REJECTIONS]
     names = key_names.names_of(named)
     for id in named:
         outcome = refused[id]
-        if isinstance(outcome, (HeldElsewhere, LimitReached)):
+        if isinstance(outcome, (KeyConflict, LimitReached)):
             outcome = replace(outcome, key=names.get(stored(outcome.key), outcome.key))
         why = _rejection_message(id, outcome)
         yield ActionOutcome(frozenset([id]), "", lambda number, why=why: why, messages.WARNING, why)  # type: ignore[misc]
     yield ActionOutcome(frozenset(refused) - {*named}, "", _more_rejections_message, messages.WARNING, "more")
 
 
-def _rejection_message(id: int, refused: Entered) -> str:
+def _rejection_message(id: int, refused: AdmissionResult) -> str:
     match refused:
-        case HeldElsewhere(key=key, holder=None):
+        case KeyConflict(key=key, holder=None):
             text = gettext("Dead letter %(id)s was not redriven: other jobs held its key %(key)s.")
-            return text % {"id": id, "key": formatting.showable(key[:MAX_KEY_CHARACTERS])}
-        case HeldElsewhere(key=key, holder=holder):
+            return text % {"id": id, "key": formatting.printable(key[:MAX_KEY_CHARACTERS])}
+        case KeyConflict(key=key, holder=holder):
             text = gettext("Dead letter %(id)s was not redriven: %(holder)s holds its key %(key)s.")
-            return text % {"id": id, "holder": holder, "key": formatting.showable(key[:MAX_KEY_CHARACTERS])}
+            return text % {"id": id, "holder": holder, "key": formatting.printable(key[:MAX_KEY_CHARACTERS])}
         case LimitReached(key=key, to=to):
             text = ngettext(
                 "Dead letter %(id)s was not redriven: its key %(key)s has reached the limit of %(to)s running or "
@@ -76,7 +76,7 @@ def _rejection_message(id: int, refused: Entered) -> str:
                 "waiting jobs.",
                 to,
             )
-            return text % {"id": id, "to": formatting.number(to), "key": formatting.showable(key[:MAX_KEY_CHARACTERS])}
+            return text % {"id": id, "to": formatting.number(to), "key": formatting.printable(key[:MAX_KEY_CHARACTERS])}
     return gettext("Dead letter %(id)s was not redriven.") % {"id": id}
 
 
@@ -201,16 +201,16 @@ class DeadLetterAdmin(BaseJobAdmin):
         """Return whether the user may discard dead letters."""
         return self.may(request, DISCARD)
 
-    def furnish(self, rows: Sequence[Any]) -> None:
+    def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Also attach a summary of each row's last error, without loading its whole error history."""
-        super().furnish(rows)
+        super().attach_display_data(rows)
         errors = last_errors([row.pk for row in rows])
         for row in rows:
             row.last_error = errors.get(row.pk, "")
 
-    def standing(self, row: Any) -> Standing:
+    def standing(self, row: Any) -> DisplayStatus:
         """Return the dead letter's status, with the reason why it is not retried."""
-        return job_status.ended("dead", _reason(row))
+        return job_status.describe_finished("dead", _reason(row))
 
     @admin.display(description=_("reason"))
     def why(self, obj: Any) -> SafeString:
@@ -218,7 +218,7 @@ class DeadLetterAdmin(BaseJobAdmin):
         return format_html(
             '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
             obj.last_error,
-            end(obj.reason, obj.attempts),
+            dead_letter_summary(obj.reason, obj.attempts),
         )
 
     @admin.display(description=_("reason"))
@@ -229,12 +229,12 @@ class DeadLetterAdmin(BaseJobAdmin):
     @admin.display(description=_("failed at"), ordering="died_at")
     def died(self, obj: Any) -> str:
         """Return when the job became a dead letter."""
-        return formatting.moment(obj.died_at)
+        return formatting.timestamp(obj.died_at)
 
     @admin.display(description=_("started at"))
     def started(self, obj: Any) -> str:
         """Return when the job's last run started."""
-        return formatting.moment(obj.started_at) or self.get_empty_value_display()
+        return formatting.timestamp(obj.started_at) or self.get_empty_value_display()
 
 
 def _reason(letter: DeadLetter) -> str:
@@ -254,4 +254,4 @@ def last_errors(ids: Sequence[int]) -> dict[int, str]:
         )
     )
     found = rows.values_list("pk", "last_exception", "last_traceback")
-    return {pk: payloads.last_line(name, text) for pk, name, text in found}
+    return {pk: payloads.error_summary(name, text) for pk, name, text in found}

@@ -23,14 +23,14 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import event_payloads, formatting
 from django_pgbus.admin.common.actions import JobActionAdmin
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.common.markup import shown_path, shown_topic
+from django_pgbus.admin.common.markup import path_html, topic_html
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation, Standing
+from django_pgbus.diagnostics.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
-from django_pgbus.events.stats import MOST_COPIES, Copy
+from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
@@ -44,11 +44,11 @@ def is_copy(row: Any) -> bool:
     return row.event_id is not None or row.topic is not None
 
 
-def standing(copy: Copy, situation: Situation) -> Standing:
+def standing(copy: Copy, situation: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that delivers an event, whichever table it is in."""
     if copy.place in {"dead", "done"}:
         return job_labels.ended(copy.state, copy.note if copy.place == "done" else copy.reason, copy.attempts)
-    return job_status.standing(copy, situation)
+    return job_status.describe_job(copy, situation)
 
 
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
@@ -57,7 +57,7 @@ def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> l
 
 
 def copy_rows(
-    page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], situation: Situation
+    page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], situation: SystemSnapshot
 ) -> list[dict[str, Any]]:
     """Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission."""
     handlers = {path: handler_at(path) for path in {copy.task for copy in copies}}
@@ -69,11 +69,11 @@ def copy_rows(
             {
                 "job": str(copy.id),
                 "url": page.link(request, TABLES[copy.place], "change", quote(copy.id)),
-                "topic": shown_topic(copy.topic),
-                "path": shown_path(copy.task),
-                "name": formatting.showable(copy.task),
+                "topic": topic_html(copy.topic),
+                "path": path_html(copy.task),
+                "name": formatting.printable(copy.task),
                 "importable": found is not None,
-                "queue": formatting.showable(copy.queue),
+                "queue": formatting.printable(copy.queue),
                 "event": str(copy.event_id),
                 "event_url": page.link(request, Subscription, q=copy.event_id),
                 "standing": status,
@@ -130,27 +130,27 @@ class EventCopiesAdmin(JobActionAdmin):
         ]
         return [(_("Event"), event), *others]
 
-    def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add to the context the jobs that deliver the same event to other handlers."""
         job: Any = context["original"]
         if job.event_id is None:
             return
-        copies = stats.copies(job.event_id, MOST_COPIES + 1)
+        copies = stats.copies(job.event_id, MAX_COPIES + 1)
         others = [copy for copy in visible(self, request, copies) if copy.id != job.pk]
         context["pgbus_copies"] = {
-            "rows": copy_rows(self, request, others[:MOST_COPIES], job.situation),
-            "most": formatting.number(MOST_COPIES) if len(others) > MOST_COPIES else "",
+            "rows": copy_rows(self, request, others[:MAX_COPIES], job.situation),
+            "most": formatting.number(MAX_COPIES) if len(others) > MAX_COPIES else "",
         }
 
     @admin.display(description=_("topic"))
     def topic_text(self, obj: Any) -> SafeString:
         """Return the topic under which the event was published, or a placeholder."""
-        return shown_topic(obj.topic)
+        return topic_html(obj.topic)
 
     @admin.display(description=_("published at"))
     def published(self, obj: Any) -> str:
         """Return when the event was published."""
-        return formatting.moment(obj.enqueued_at)
+        return formatting.timestamp(obj.enqueued_at)
 
     @admin.display(description=_("event"))
     def event_text(self, obj: Any) -> SafeString | str:
@@ -160,7 +160,7 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("handler"))
     def handler_path(self, obj: Any) -> SafeString:
         """Return the handler's path, with a warning if it cannot be imported."""
-        shown = shown_path(obj.task)
+        shown = path_html(obj.task)
         if obj.found_task is not None:
             return shown
         return format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))

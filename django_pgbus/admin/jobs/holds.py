@@ -48,11 +48,11 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
         text = gettext("Slot %(number)s") % {"number": formatting.number(slot.ordinal)}
         yield {
             "what": text,
-            "key": formatting.showable(payloads.key_display_name(slot.key, job.constraints)),
+            "key": formatting.printable(payloads.key_display_name(slot.key, job.constraints)),
             "key_url": page.link(request, Semaphore, q=payloads.key_reference(slot.key, job.constraints)),
             "holder": str(slot.message_id) if waits else "",
             "holder_url": page.link(request, Message, "change", quote(slot.message_id)) if waits else "",
-            "since": formatting.moment(slot.taken_at),
+            "since": formatting.timestamp(slot.taken_at),
             "until": _until(slot, job.situation.pauses.now),
         }
     if len(found) > MAX_LISTED_LOCKS:
@@ -81,7 +81,7 @@ def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str
     for lock in mine.order_by("key")[:MAX_LISTED_LOCKS]:
         name = payloads.key_display_name(lock.key, job.constraints)
         if name == lock.key:
-            name = formatting.showable(lock.name or lock.key)
+            name = formatting.printable(lock.name or lock.key)
         other = waits and lock.strategy != UNTIL_FINISHED
         yield {
             "what": _("Uniqueness key"),
@@ -91,6 +91,6 @@ def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str
             if waits
             else "",
             "holder_url": page.link(request, Message, "change", quote(lock.message_id)) if other else "",
-            "since": formatting.moment(lock.created_at),
+            "since": formatting.timestamp(lock.created_at),
             "until": str(lock.get_strategy_display()),
         }

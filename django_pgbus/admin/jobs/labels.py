@@ -8,53 +8,53 @@ from typing import Any, Final
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.markup import end
+from django_pgbus.admin.common.markup import dead_letter_summary
 from django_pgbus.conf import get_settings
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Kind, Situation, Standing
+from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind, SystemSnapshot
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.tasks import stats
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.stats import Job
+from django_pgbus.tasks.stats import ListedJob
 
 MAX_KEY_CHARACTERS: Final = 60
 
 
-def standing(job: Job, now: Situation, *, has_code: bool) -> Standing:
+def standing(job: ListedJob, now: SystemSnapshot, *, has_code: bool) -> DisplayStatus:
     """Return the status of a job in any table."""
     if job.place in {stats.DEAD, stats.DONE}:
         return ended(job.state, job.reason, job.attempts)
-    return job_status.with_code(job_status.standing(job, now), has_code=has_code)
+    return job_status.flag_missing_task(job_status.describe_job(job, now), has_code=has_code)
 
 
-def ended(state: str, reason: str, attempts: int) -> Standing:
+def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
     """Return the status of a job that has ended. `reason` is a dead letter's reason or a finished job's note."""
     match state:
         case "dead":
-            return job_status.ended(state, end(reason, attempts))
+            return job_status.describe_finished(state, dead_letter_summary(reason, attempts))
         case Archived.Outcome.SKIPPED:
-            return job_status.ended(state, event_payloads.why_skipped(reason))
+            return job_status.describe_finished(state, event_payloads.why_skipped(reason))
         case Archived.Outcome.DISCARDED:
-            return job_status.ended(state, formatting.showable(reason))
-    return job_status.ended(state)
+            return job_status.describe_finished(state, formatting.printable(reason))
+    return job_status.describe_finished(state)
 
 
-def why(job: Job, status: Standing, code: Any) -> str:
+def why(job: ListedJob, status: DisplayStatus, code: Any) -> str:
     """Return a sentence that explains the job's current state."""
-    waits = job.place == stats.DELAYED and status.kind is Kind.WAITING
+    waits = job.place == stats.DELAYED and status.kind is StatusKind.WAITING
     if waits and job.reason == Delayed.Reason.RETRY:
         return next_attempt(job, code)
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
-    if job.place == stats.PARKED and status.kind is Kind.WAITING and job.due_at is None:
+    if job.place == stats.PARKED and status.kind is StatusKind.WAITING and job.due_at is None:
         return (
             gettext("Waiting for the uniqueness key")
             if job.waits_for == "key"
             else gettext("Parked for a slot of the key")
         )
-    if status.reason is job_status.NO_CODE:
+    if status.reason is job_status.TASK_NOT_FOUND:
         # The task cannot be imported. The list gives a short reason, and the detail page has the full text.
         return gettext("Its code cannot be imported. It may have been renamed or removed, or is not deployed here yet.")
     return str(status.reason)
@@ -64,25 +64,25 @@ def next_attempt(job: Any, code: Any) -> str:
     """Return the number and time of a retrying job's next attempt, with the maximum number of attempts."""
     text_values = {
         "attempt": formatting.number(job.attempts + 1),
-        "most": formatting.number(attempt_limit(code, of_event=of_event(job))),
+        "most": formatting.number(attempt_limit(code, of_event=is_event_copy(job))),
         "time": formatting.clock(job.due_at),
     }
     return gettext("Attempt %(attempt)s of %(most)s at %(time)s.") % text_values
 
 
-def key(job: Job) -> str:
+def key(job: ListedJob) -> str:
     """Return the shortened name of the concurrency or uniqueness key that the job is waiting for."""
     return (
         formatting.shortened(payloads.key_display_name(job.key, job.constraints), MAX_KEY_CHARACTERS) if job.key else ""
     )
 
 
-def error(job: Job) -> str:
+def error(job: ListedJob) -> str:
     """Return a summary of the job's last error, or "" if the job has not failed or is finished."""
-    return "" if job.place == stats.DONE or not job.exception else payloads.last_line(job.exception, job.traceback)
+    return "" if job.place == stats.DONE or not job.exception else payloads.error_summary(job.exception, job.traceback)
 
 
-def when(job: Job, now: datetime) -> tuple[str, str]:
+def when(job: ListedJob, now: datetime) -> tuple[str, str]:
     """Return the job's due time or last state change, both as a relative time and as a clock time."""
     if job.place == stats.DELAYED or (job.place == stats.PARKED and job.due_at is not None and job.due_at > now):
         assert job.due_at is not None
@@ -95,7 +95,7 @@ def when(job: Job, now: datetime) -> tuple[str, str]:
     return template % {"age": formatting.between(job.since, now)}, formatting.clock(job.since)
 
 
-def of_event(job: Any) -> bool:
+def is_event_copy(job: Any) -> bool:
     """Return whether the job delivers an event to a handler, rather than running a task."""
     return job.event_id is not None or job.topic is not None
 

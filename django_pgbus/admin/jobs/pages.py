@@ -20,7 +20,7 @@ from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Kind, Standing
+from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
 
@@ -33,7 +33,7 @@ class MessageAdmin(AllJobsAdmin):
 
     job_actions = (HAND_BACK, DISCARD)
     actions = (HAND_BACK.as_action(), DISCARD.as_action())
-    list_display = ("job", "task_path", "queue", "state", "so_long", "attempts")
+    list_display = ("job", "task_path", "queue", "state", "elapsed", "attempts")
     list_filter = (RunningFilter, EventsFilter, EventFilter, BatchFilter, QueueFilter)
     ordering = ("-id",)
     fieldsets = (
@@ -53,9 +53,11 @@ class MessageAdmin(AllJobsAdmin):
         """Return whether the user may discard jobs."""
         return self.may(request, DISCARD)
 
-    def standing(self, row: Any) -> Standing:
+    def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a ready or running job."""
-        return job_status.with_code(job_status.in_line(row, row.situation), has_code=row.found_task is not None)
+        return job_status.flag_missing_task(
+            job_status.describe_queued(row, row.situation), has_code=row.found_task is not None
+        )
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the job. If it is ready, also attach the number of jobs ahead of it."""
@@ -66,7 +68,7 @@ class MessageAdmin(AllJobsAdmin):
         return job
 
     @admin.display(description=_("time in state"))
-    def so_long(self, obj: Any) -> str:
+    def elapsed(self, obj: Any) -> str:
         """Return how long the job has been running or, if it is ready, waiting."""
         since = obj.claimed_at if obj.leased_until and obj.claimed_at else obj.ready_at
         return formatting.between(since, obj.situation.pauses.now)
@@ -108,7 +110,7 @@ class MessageAdmin(AllJobsAdmin):
     @admin.display(description=_("leased until"))
     def lease(self, obj: Any) -> str:
         """Return when the job's lease expires unless the worker renews it."""
-        return formatting.moment(obj.leased_until) or self.get_empty_value_display()
+        return formatting.timestamp(obj.leased_until) or self.get_empty_value_display()
 
 
 class DelayedAdmin(BaseJobAdmin):
@@ -139,10 +141,12 @@ class DelayedAdmin(BaseJobAdmin):
         """Return whether the user may discard jobs."""
         return self.may(request, DISCARD)
 
-    def standing(self, row: Any) -> Standing:
+    def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a delayed job. For a retry, include the next attempt."""
-        status = job_status.with_code(job_status.later(row, row.situation), has_code=row.found_task is not None)
-        if status.kind is Kind.WAITING and row.reason == Delayed.Reason.RETRY:
+        status = job_status.flag_missing_task(
+            job_status.describe_delayed(row, row.situation), has_code=row.found_task is not None
+        )
+        if status.kind is StatusKind.WAITING and row.reason == Delayed.Reason.RETRY:
             return replace(status, reason=f"{status.reason} {job_labels.next_attempt(row, row.found_task)}")
         return status
 
@@ -151,7 +155,7 @@ class DelayedAdmin(BaseJobAdmin):
         """Return the job's due time, both as a timestamp and relative to now."""
         left = (obj.due_at - obj.situation.pauses.now).total_seconds()
         template = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
-        return f"{formatting.moment(obj.due_at)} ({template % {'age': formatting.age(abs(left))}})"
+        return f"{formatting.timestamp(obj.due_at)} ({template % {'age': formatting.age(abs(left))}})"
 
 
 class ArchivedAdmin(BaseJobAdmin):
@@ -173,15 +177,15 @@ class ArchivedAdmin(BaseJobAdmin):
         ),
     )
 
-    def standing(self, row: Any) -> Standing:
+    def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""
         if row.outcome == Archived.Outcome.DISCARDED:
-            return job_status.ended(row.outcome, _("The job was discarded and will not run again."))
+            return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome == Archived.Outcome.SKIPPED:
-            return job_status.ended(row.outcome, event_payloads.why_skipped(row.note))
+            return job_status.describe_finished(row.outcome, event_payloads.why_skipped(row.note))
         took = formatting.between(row.started_at, row.finished_at)
         reason = gettext("Its last run took %(age)s.") % {"age": took} if took else ""
-        return job_status.ended(row.outcome, reason)
+        return job_status.describe_finished(row.outcome, reason)
 
     @admin.display(description=_("ran for"))
     def ran_for(self, obj: Any) -> str:
@@ -191,12 +195,12 @@ class ArchivedAdmin(BaseJobAdmin):
     @admin.display(description=_("finished at"), ordering="finished_at")
     def finished(self, obj: Any) -> str:
         """Return when the job finished."""
-        return formatting.moment(obj.finished_at)
+        return formatting.timestamp(obj.finished_at)
 
     @admin.display(description=_("started at"))
     def started(self, obj: Any) -> str:
         """Return when the job's last run started."""
-        return formatting.moment(obj.started_at) or self.get_empty_value_display()
+        return formatting.timestamp(obj.started_at) or self.get_empty_value_display()
 
     @admin.display(description=_("note"))
     def note_text(self, obj: Any) -> str:
@@ -214,4 +218,4 @@ class ArchivedAdmin(BaseJobAdmin):
 
 def _since(at: Any, obj: Any) -> str:
     waited = (obj.situation.pauses.now - at).total_seconds()
-    return gettext("%(time)s, for %(age)s") % {"time": formatting.moment(at), "age": formatting.age(waited)}
+    return gettext("%(time)s, for %(age)s") % {"time": formatting.timestamp(at), "age": formatting.age(waited)}

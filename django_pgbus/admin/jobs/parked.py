@@ -20,7 +20,7 @@ from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Standing
+from django_pgbus.diagnostics.job_status import DisplayStatus
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction import secret_keys
 
@@ -90,13 +90,15 @@ class ParkedAdmin(BaseJobAdmin):
             return super().get_ordering(request)
         return PROMOTION_ORDER if {"key", "waits_for"} <= request.GET.keys() else ("parked_at",)
 
-    def standing(self, row: Any) -> Standing:
+    def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
-        return job_status.with_code(job_status.parked(row, row.situation), has_code=row.found_task is not None)
+        return job_status.flag_missing_task(
+            job_status.describe_parked(row, row.situation), has_code=row.found_task is not None
+        )
 
-    def finish_page(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add a button that opens the locks page for the job's key."""
-        super().finish_page(request, context)
+        super().extend_detail_context(request, context)
         key = payloads.key_reference(context["original"].key, context["original"].constraints)
         if url := self.link(request, Semaphore, q=key):
             context["pgbus_buttons"] = [{"label": _("Locks"), "url": url}, *context["pgbus_buttons"]]
@@ -139,7 +141,7 @@ class ParkedAdmin(BaseJobAdmin):
         """Return when the job began to wait for its slot or key, and how long ago that was."""
         waited = (obj.situation.pauses.now - obj.parked_at).total_seconds()
         return gettext("%(time)s, for %(age)s") % {
-            "time": formatting.moment(obj.parked_at),
+            "time": formatting.timestamp(obj.parked_at),
             "age": formatting.age(waited),
         }
 

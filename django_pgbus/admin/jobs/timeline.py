@@ -37,7 +37,7 @@ def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]
     for step, before in zip(known, [None, *known], strict=False):
         shown.append(
             {
-                "time": formatting.moment(step.at),
+                "time": formatting.timestamp(step.at),
                 "later": f"+{formatting.between(before.at, step.at)}" if before else "",
                 "text": step.text,
                 "detail": step.detail,
@@ -49,17 +49,17 @@ def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]
 
 
 def _past(job: Any, attempts: Sequence[FailedAttempt]) -> Iterator[TimelineStep]:
-    yield TimelineStep(at=job.enqueued_at, text=_("Published") if job_labels.of_event(job) else _("Enqueued"))
+    yield TimelineStep(at=job.enqueued_at, text=_("Published") if job_labels.is_event_copy(job) else _("Enqueued"))
     for attempt in attempts:
         if (failed_at := _match_awareness(attempt.failed_at, job.enqueued_at)) is None:
             continue
         number = "" if attempt.number is None else formatting.number(attempt.number)
         text = gettext("Attempt %(number)s failed") % {"number": number} if number else gettext("An attempt failed")
         took = formatting.between(attempt.started_at, attempt.failed_at)
-        summary = payloads.last_line(attempt.exception, attempt.traceback)
+        summary = payloads.error_summary(attempt.exception, attempt.traceback)
         worker = job.situation.name_of(attempt.worker) if attempt.worker else ""
         after = gettext("after %(age)s") % {"age": took} if took else ""
-        on = gettext("on %(worker)s") % {"worker": formatting.showable(worker)} if worker else ""
+        on = gettext("on %(worker)s") % {"worker": formatting.printable(worker)} if worker else ""
         prefix = " ".join(part for part in (after, on) if part)
         detail = ": ".join(part for part in (prefix, summary) if part)
         yield TimelineStep(at=failed_at, text=text, detail=detail, kind="lost")
@@ -83,7 +83,7 @@ def _present(job: Any) -> Iterator[TimelineStep]:
 
 
 def _ready_or_running(job: Any) -> Iterator[TimelineStep]:
-    of_queue = gettext("in queue %(queue)s") % {"queue": formatting.showable(job.queue)}
+    of_queue = gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)}
     yield TimelineStep(at=job.ready_at, text=_("Ready"), detail=of_queue, kind="ready")
     if job.leased_until is None:
         return
@@ -98,7 +98,7 @@ def _ready_or_running(job: Any) -> Iterator[TimelineStep]:
 def _delayed(job: Any) -> Iterator[TimelineStep]:
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
-        most = job_labels.attempt_limit(job.found_task, of_event=job_labels.of_event(job))
+        most = job_labels.attempt_limit(job.found_task, of_event=job_labels.is_event_copy(job))
         text_values = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(most)}
         detail = gettext("for attempt %(attempt)s of %(most)s") % text_values
     yield TimelineStep(at=job.due_at, text=_("Due"), detail=detail, kind="waiting")
@@ -121,7 +121,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
 def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
     skipped = job.outcome == Archived.Outcome.SKIPPED
-    note = str(event_payloads.why_skipped(job.note)) if skipped else formatting.showable(job.note)
+    note = str(event_payloads.why_skipped(job.note)) if skipped else formatting.printable(job.note)
     kind = "waiting" if job.outcome == Archived.Outcome.DISCARDED else "ready"
     yield TimelineStep(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind=kind)
 
@@ -135,7 +135,7 @@ def _on_worker(job: Any) -> str:
     """Return "on <worker name>", or "" if the job has no worker."""
     if not job.worker:
         return ""
-    return gettext("on %(worker)s") % {"worker": formatting.showable(job.situation.name_of(job.worker))}
+    return gettext("on %(worker)s") % {"worker": formatting.printable(job.situation.name_of(job.worker))}
 
 
 def _match_awareness(at: datetime | None, other: datetime) -> datetime | None:

@@ -19,17 +19,15 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import concurrency
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.object_actions import KeyDecision as KeyDecision
-from django_pgbus.admin.common.object_actions import Log as Log
-from django_pgbus.admin.common.object_actions import Told as Told
-from django_pgbus.admin.common.params import parsed_moment
+from django_pgbus.admin.common.object_actions import AdminLog, ObjectAction, UserMessage
+from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import Semaphore
 from django_pgbus.concurrency.stats import KeyStats
 from django_pgbus.conf import database
 from django_pgbus.observability import key_names
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.keys import StoredKey, why_unusable
+from django_pgbus.postgres.keys import StoredKey, key_problem
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.results import parsed_id
@@ -39,7 +37,7 @@ from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.uniqueness.stats import LockStats
 
 
-class Release(KeyDecision):
+class Release(ObjectAction):
     """Release the slots of a concurrency key. A running job loses its slot only if the operator confirmed that run."""
 
     name = "release"
@@ -92,7 +90,7 @@ class Release(KeyDecision):
             "hidden": [("running", ",".join(sorted(found.leased)))],
         }
 
-    def carry_out(self, found: KeyStats, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Release the slots and report the count. Running jobs that were not confirmed keep their slots."""
         shown = _parse_deliveries(form.get("running", ""))
         kept = [run for run in _parse_deliveries(",".join(found.leased)) if run not in shown]
@@ -119,7 +117,7 @@ class Release(KeyDecision):
             yield text % {"number": formatting.number(len(kept))}, messages.WARNING
 
 
-class DiscardParked(KeyDecision):
+class DiscardParked(ObjectAction):
     """Discard the jobs that wait for a slot of a concurrency key, except those newer than the confirmation page."""
 
     name = "discard_parked"
@@ -155,7 +153,7 @@ class DiscardParked(KeyDecision):
         """Also require a valid `up_to` job id in the form."""
         return super().confirmed(form) and parsed_id(form.get("up_to", "")) is not None
 
-    def carry_out(self, found: KeyStats, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Discard the jobs. That takes several transactions, so log once before and once after."""
         up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
         about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
@@ -167,7 +165,7 @@ class DiscardParked(KeyDecision):
         yield text, messages.SUCCESS if done else messages.WARNING
 
 
-class DiscardLock(KeyDecision):
+class DiscardLock(ObjectAction):
     """Release a uniqueness key if the job or batch shown to the operator still holds it. The job or batch is unchanged."""
 
     name = "discard_lock"
@@ -178,7 +176,7 @@ class DiscardLock(KeyDecision):
     def find(self, query: QueryDict) -> LockStats | None:
         """Return the lock if the job or batch named in the query string still holds it."""
         key = secret_keys.resolve(query.get("key", ""))
-        found = None if why_unusable(key) else uniqueness_stats.lock(key)
+        found = None if key_problem(key) else uniqueness_stats.lock(key)
         return key_names.masked_locks([found])[0] if found and str(found.message) == query.get("job") else None
 
     def ask(self, found: LockStats) -> dict[str, Any]:
@@ -208,7 +206,7 @@ class DiscardLock(KeyDecision):
             "destroys": True,
         }
 
-    def carry_out(self, found: LockStats, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: LockStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Release the key. After the commit, jobs that were waiting for it can move to their queue."""
         job = {"id": found.message}
         log_text = gettext("The lock that job %(id)s held was discarded.")
@@ -239,12 +237,12 @@ class DiscardLock(KeyDecision):
 RELEASE: Final = Release()
 DISCARD_PARKED: Final = DiscardParked()
 DISCARD_LOCK: Final = DiscardLock()
-LOCK_ACTIONS: Final[tuple[KeyDecision, ...]] = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
+LOCK_ACTIONS: Final[tuple[ObjectAction, ...]] = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
 
 
 def _concurrency_key(query: QueryDict) -> KeyStats | None:
     key = secret_keys.resolve(query.get("key", ""))
-    found = None if why_unusable(key) else concurrency_stats.key(key)
+    found = None if key_problem(key) else concurrency_stats.key(key)
     return found and key_names.masked_limits([found])[0]
 
 
@@ -256,7 +254,7 @@ def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
 
 def _time(text: str) -> str | None:
     """Normalize a timestamp string for PostgreSQL, or return None if it is invalid."""
-    found = parsed_moment(text)
+    found = parse_timestamp(text)
     return None if found is None else found.isoformat()
 
 

@@ -13,8 +13,8 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import within_bounds
-from django_pgbus.admin.common.object_pages import KeyDecidingAdmin
+from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.object_pages import ObjectActionAdmin
 from django_pgbus.admin.locks.actions import (
     DISCARD_LOCK,
     DISCARD_PARKED,
@@ -24,10 +24,10 @@ from django_pgbus.admin.locks.actions import (
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import BlockedExecution
-from django_pgbus.concurrency.stats import KeyStats, Totals
+from django_pgbus.concurrency.stats import ConcurrencyTotals, KeyStats
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.observability import key_names
-from django_pgbus.postgres.keys import stored, why_unusable
+from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.redaction import secret_keys
@@ -48,16 +48,16 @@ HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
 }
 
 
-class LocksAdmin(KeyDecidingAdmin):
+class LocksAdmin(ObjectActionAdmin):
     """A single page for uniqueness keys and concurrency keys. Each section requires its own view permission."""
 
-    key_decisions = LOCK_ACTIONS
+    object_actions = LOCK_ACTIONS
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view at least one of the two sections."""
         return self.has_all(request, VIEW_LIMITED) or self.has_all(request, VIEW_UNIQUE)
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Render the locks page, restricted to the searched key if there is one."""
         if not self.has_view_permission(request):
@@ -65,7 +65,7 @@ class LocksAdmin(KeyDecidingAdmin):
         search = request.GET.get("q", "")
         context = {
             "title": _("Locks"),
-            "search": formatting.showable(search),
+            "search": formatting.printable(search),
             "all_url": self.url("changelist"),
             "unique": self._unique(request, search) if self.has_all(request, VIEW_UNIQUE) else None,
             "limited": self._limited(request, search) if self.has_all(request, VIEW_LIMITED) else None,
@@ -97,16 +97,16 @@ class LocksAdmin(KeyDecidingAdmin):
         return {
             "key": formatting.shortened(lock.name or lock.key, MAX_KEY_CHARACTERS),
             "strategy": _label(lock.strategy),
-            "queue": formatting.showable(lock.queue),
+            "queue": formatting.printable(lock.queue),
             "job": lock.message,
             "holder": (gettext("batch %(id)s") if lock.of_batch else gettext("job %(id)s")) % {"id": lock.message},
             "job_url": self.link(request, model, "change", quote(lock.message)) if model else "",
             "place": place,
             "age": formatting.age(lock.held_for),
-            "since": formatting.moment(lock.created_at),
+            "since": formatting.timestamp(lock.created_at),
             "waiting": formatting.count(waiting) if waiting else "",
             "waiting_url": self._parked_url(request, "key", reference) if waiting else "",
-            "discard_url": self.decide_url(DISCARD_LOCK, key=reference, job=lock.message) if may_discard else "",
+            "discard_url": self.action_url(DISCARD_LOCK, key=reference, job=lock.message) if may_discard else "",
         }
 
     # --- concurrency --------------------------------------------------------------------------------------
@@ -117,12 +117,12 @@ class LocksAdmin(KeyDecidingAdmin):
             keys = concurrency_stats.busiest()
         else:
             search = secret_keys.resolve(search)
-            wanted = [] if why_unusable(search) else sorted({search, stored(search)})
-            keys = [key for key in concurrency_stats.described(wanted) if key.slots or key.parked]
+            wanted = [] if key_problem(search) else sorted({search, stored(search)})
+            keys = [key for key in concurrency_stats.describe_keys(wanted) if key.slots or key.parked]
         keys = key_names.masked_limits(keys)
         may_release, may_discard = self.may(request, RELEASE), self.may(request, DISCARD_PARKED)
         rows = [self._limited_row(request, key, release=may_release, discard=may_discard) for key in keys]
-        most = concurrency_stats.MOST_KEYS
+        most = concurrency_stats.MAX_KEYS
         return {
             "cards": list(self._cards(request, totals)),
             "rows": rows,
@@ -130,7 +130,7 @@ class LocksAdmin(KeyDecidingAdmin):
             "most": formatting.number(most) if len(rows) >= most else "",
         }
 
-    def _cards(self, request: HttpRequest, totals: Totals) -> Iterator[dict[str, Any]]:
+    def _cards(self, request: HttpRequest, totals: ConcurrencyTotals) -> Iterator[dict[str, Any]]:
         oldest = totals.parked.oldest
         for_keys = totals.parked_for_keys.number
         note = ""
@@ -174,8 +174,8 @@ class LocksAdmin(KeyDecidingAdmin):
             "parked_url": self._parked_url(request, "semaphore", reference) if key.parked else "",
             "not_due": formatting.number(key.not_due) if key.not_due else "",
             "oldest": "" if key.oldest is None else formatting.age(key.oldest),
-            "release_url": self.decide_url(RELEASE, **of_key) if release and key.slots else "",
-            "discard_url": self.decide_url(DISCARD_PARKED, **of_key) if discard and key.parked else "",
+            "release_url": self.action_url(RELEASE, **of_key) if release and key.slots else "",
+            "discard_url": self.action_url(DISCARD_PARKED, **of_key) if discard and key.parked else "",
         }
 
     def _parked_url(self, request: HttpRequest, waits_for: str, key: str) -> str:
@@ -213,7 +213,7 @@ def _locked(key: KeyStats) -> str:
         return ""
     named = {
         "pid": backend.pid,
-        "application": formatting.showable(backend.application),
+        "application": formatting.printable(backend.application),
         "time": formatting.clock(backend.since),
     }
     if not backend.since:

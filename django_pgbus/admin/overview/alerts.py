@@ -10,7 +10,7 @@ from django.db.models import Model
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.sections import Found
+from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.diagnostics import problems
 from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
@@ -29,7 +29,7 @@ MAX_WARNINGS_PER_KIND: Final = 4  # The most warnings about one kind of problem.
 DATABASE_ANCHOR: Final = "#pgbus-database"
 
 
-def warnings(pages: Pages, found: Found) -> Iterator[Alert]:
+def warnings(pages: Pages, found: LoadedSections) -> Iterator[Alert]:
     """Yield the current warnings, limited to the pages that the user may view."""
     situation = found.get("situation")
     workers: Sequence[WorkerStats] | None = None if situation is None else situation.workers
@@ -91,13 +91,13 @@ def _unserved_queue_alerts(
         text = gettext(
             "No running worker serves queue %(queue)s. Ready jobs: %(number)s; the oldest has waited %(age)s."
         ) % {
-            "queue": formatting.showable(queue.name),
+            "queue": formatting.printable(queue.name),
             "number": formatting.count(queue.ready),
             "age": formatting.age(queue.oldest_ready or 0.0),
         }
         last = _last_inactive_worker(workers, lambda worker, name=queue.name: worker.serves(name))  # type: ignore[misc]
         if last is not None and Worker in pages:
-            params = {"worker": formatting.showable(last.name), "time": formatting.clock(last.beat_at)}
+            params = {"worker": formatting.printable(last.name), "time": formatting.clock(last.beat_at)}
             last_seen = gettext("It was last served by %(worker)s (last heartbeat: %(time)s).")
             text = f"{text} {last_seen % params}"
         yield _error(pages.get(Worker) or pages[QueueState], text)
@@ -145,7 +145,7 @@ def _paused_queue_alerts(pages: Pages, queues: Sequence[QueueStats]) -> Iterator
             "Queue %(queue)s has been paused since %(time)s, and %(number)s jobs are waiting in it.",
             number.number,
         )
-        params = {"queue": formatting.showable(queue.name), "number": formatting.count(number)}
+        params = {"queue": formatting.printable(queue.name), "number": formatting.count(number)}
         yield _warning(url, text % {**params, "time": formatting.clock(queue.paused_at)})
 
 
@@ -193,7 +193,7 @@ def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
 
 
 def _names(names: Sequence[str]) -> str:
-    named = ", ".join(map(formatting.showable, names[: problems.MAX_LISTED_NAMES]))
+    named = ", ".join(map(formatting.printable, names[: problems.MAX_LISTED_NAMES]))
     if len(names) <= problems.MAX_LISTED_NAMES:
         return named
     return gettext("%(names)s and %(number)s more") % {
@@ -205,15 +205,15 @@ def _names(names: Sequence[str]) -> str:
 # --- the database -------------------------------------------------------------------------------------------
 
 
-def _transaction_alerts(found: Found) -> Iterator[Alert]:
+def _transaction_alerts(found: LoadedSections) -> Iterator[Alert]:
     for one in found.get("held") or ():
         text = gettext("A transaction has been open for %(age)s in process %(name)s (%(about)s).")
         if one.prepared:
             text = gettext("A prepared transaction has been open for %(age)s: %(name)s (%(about)s).")
         params = {
             "age": formatting.age(one.seconds),
-            "name": formatting.showable(one.name),
-            "about": formatting.showable(one.about),
+            "name": formatting.printable(one.name),
+            "about": formatting.printable(one.about),
         }
         yield _warning(DATABASE_ANCHOR, text % params)
 

@@ -9,16 +9,16 @@ from django.db.models import Model
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.sections import Found
+from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.admin.insights import charts
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.concurrency.stats import Parked
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.insights.models import RunCount
 from django_pgbus.insights.stats import Point
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message
-from django_pgbus.queues.stats import Count, Totals
+from django_pgbus.queues.stats import Count, QueueTotals
 from django_pgbus.worker.models import Worker
 
 Pages = Mapping[type[Model], str]
@@ -28,7 +28,7 @@ Cards = Iterator[Card]
 RATE_WINDOW_MINUTES: Final = 5
 
 
-def cards(pages: Pages, found: Found) -> Cards:
+def cards(pages: Pages, found: LoadedSections) -> Cards:
     """Yield the cards for the pages that the user may view. A card whose query failed has no number."""
     queues = found.get("queues")
     totals = None if queues is None else stats.totals(queues)
@@ -61,10 +61,10 @@ def cards(pages: Pages, found: Found) -> Cards:
         yield from _runs(url, found.get("series"))
 
 
-def _oldest(totals: Totals | None) -> str | None:
+def _oldest(totals: QueueTotals | None) -> str | None:
     if totals is None:
         return None
-    return formatting.NOTHING if totals.oldest_ready is None else formatting.age(totals.oldest_ready)
+    return formatting.EMPTY_VALUE if totals.oldest_ready is None else formatting.age(totals.oldest_ready)
 
 
 def _parked(url: str, kinds: Sequence[Parked] | None) -> Card:
@@ -76,7 +76,7 @@ def _parked(url: str, kinds: Sequence[Parked] | None) -> Card:
     return _count_card(url, lambda n: ngettext("parked", "parked", n), number, note)
 
 
-def _workers(url: str, situation: Situation | None) -> Card:
+def _workers(url: str, situation: SystemSnapshot | None) -> Card:
     if situation is None:
         return _card(url, gettext("workers"), None)
     working = [worker for worker in situation.workers if worker.takes_jobs]
@@ -111,12 +111,14 @@ def _runs(url: str, points: Sequence[Point] | None) -> Cards:
     )
     line = {"line": charts.sparkline([point.failed + point.dead for point in complete_minutes]), "kind": "bad"}
     yield {
-        **_card(url, gettext("failures"), formatting.percent(failed / number) if number else formatting.NOTHING, note),
+        **_card(
+            url, gettext("failures"), formatting.percent(failed / number) if number else formatting.EMPTY_VALUE, note
+        ),
         **line,
     }
 
 
-def hour(found: Found) -> list[dict[str, str]]:
+def hour(found: LoadedSections) -> list[dict[str, str]]:
     """Return the per-minute counts behind the sparklines, newest first."""
     return [
         {
@@ -138,5 +140,5 @@ def _count_card(url: str, label: Callable[[int], str], number: Count | None, not
 
 def _card(url: str, label: str, number: str | None, note: str = "") -> Card:
     if number is None:
-        number, note = formatting.NOTHING, gettext("unavailable")
+        number, note = formatting.EMPTY_VALUE, gettext("unavailable")
     return {"url": url, "label": label, "number": number, "note": note, "alarm": False}

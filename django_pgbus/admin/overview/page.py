@@ -17,7 +17,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.sections import Found, read
+from django_pgbus.admin.common.sections import LoadedSections, read
 from django_pgbus.admin.overview import alerts, cards, tables
 from django_pgbus.admin.schedules.states import count_problems
 from django_pgbus.concurrency import stats as concurrency_stats
@@ -41,7 +41,7 @@ MAX_STREAMS: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Part:
+class OverviewQuery:
     """One query of the overview. It runs only if the user may view at least one of the models in `pages`."""
 
     label: Text
@@ -49,25 +49,37 @@ class Part:
     pages: tuple[type[Model], ...]
 
 
-PARTS: Final[dict[str, Part]] = {
-    "queues": Part(label=_("queues"), ask=lambda: stats.queues(), pages=(Message, Delayed, DeadLetter, QueueState)),
-    "situation": Part(
+PARTS: Final[dict[str, OverviewQuery]] = {
+    "queues": OverviewQuery(
+        label=_("queues"), ask=lambda: stats.queues(), pages=(Message, Delayed, DeadLetter, QueueState)
+    ),
+    "situation": OverviewQuery(
         label=_("workers"),
-        ask=lambda: job_status.situation(),
+        ask=lambda: job_status.read_snapshot(),
         pages=(Worker, QueueState, StreamLog, Subscription),
     ),
-    "parked": Part(label=_("parked jobs"), ask=lambda: concurrency_stats.parked(), pages=(BlockedExecution,)),
-    "delays": Part(label=_("retrying jobs"), ask=lambda: stats.delays(), pages=(Delayed,)),
-    "died": Part(label=_("dead letters in the last hour"), ask=lambda: stats.died(HOUR_SECONDS), pages=(DeadLetter,)),
-    "subscriptions": Part(label=_("subscriptions"), ask=lambda: event_stats.subscriptions(), pages=(Subscription,)),
-    "streams": Part(label=_("streams"), ask=lambda: stream_stats.overview(MAX_STREAMS + 1), pages=(StreamLog,)),
-    "alarms": Part(label=_("stream alerts"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
-    "schedules": Part(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
-    "unknown": Part(label=_("tasks of waiting jobs"), ask=lambda: problems.unknown_tasks(), pages=(Message,)),
-    "series": Part(label=_("runs in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)),
-    "rates": Part(label=_("queue throughput"), ask=lambda: insights.rates(), pages=(RunCount,)),
-    "tables": Part(label=_("tables"), ask=lambda: problems.tables(), pages=(Worker,)),
-    "held": Part(label=_("open transactions"), ask=lambda: problems.long_transactions(), pages=(Worker,)),
+    "parked": OverviewQuery(label=_("parked jobs"), ask=lambda: concurrency_stats.parked(), pages=(BlockedExecution,)),
+    "delays": OverviewQuery(label=_("retrying jobs"), ask=lambda: stats.delays(), pages=(Delayed,)),
+    "died": OverviewQuery(
+        label=_("dead letters in the last hour"),
+        ask=lambda: stats.recent_dead_letters(HOUR_SECONDS),
+        pages=(DeadLetter,),
+    ),
+    "subscriptions": OverviewQuery(
+        label=_("subscriptions"), ask=lambda: event_stats.subscriptions(), pages=(Subscription,)
+    ),
+    "streams": OverviewQuery(
+        label=_("streams"), ask=lambda: stream_stats.overview(MAX_STREAMS + 1), pages=(StreamLog,)
+    ),
+    "alarms": OverviewQuery(label=_("stream alerts"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
+    "schedules": OverviewQuery(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
+    "unknown": OverviewQuery(label=_("tasks of waiting jobs"), ask=lambda: problems.unknown_tasks(), pages=(Message,)),
+    "series": OverviewQuery(
+        label=_("runs in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)
+    ),
+    "rates": OverviewQuery(label=_("queue throughput"), ask=lambda: insights.rates(), pages=(RunCount,)),
+    "tables": OverviewQuery(label=_("tables"), ask=lambda: problems.tables(), pages=(Worker,)),
+    "held": OverviewQuery(label=_("open transactions"), ask=lambda: problems.long_transactions(), pages=(Worker,)),
 }
 
 
@@ -93,7 +105,7 @@ def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
     }
 
 
-def _unread(found: Found) -> list[str]:
+def _unread(found: LoadedSections) -> list[str]:
     """Return the labels of the parts whose queries failed or timed out."""
     return [
         gettext("%(part)s (took too long)") % {"part": PARTS[name].label} if slow else str(PARTS[name].label)

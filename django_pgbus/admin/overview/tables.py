@@ -10,12 +10,12 @@ from django.db.models import Model
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.sections import Found
+from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.admin.queues import state_of
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.admin.workers import WORDS
+from django_pgbus.admin.workers import HEALTH_LABELS
 from django_pgbus.diagnostics import problems
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.diagnostics.problems import OpenTransaction
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import Message, QueueState
@@ -34,7 +34,7 @@ MAX_ROWS: Final = 15  # The most rows in each summary table. The linked page lis
 WORST_FIRST: Final = (Health.SILENT, Health.DEAF, Health.DRAINING, Health.BEATING)
 
 
-def tables(pages: Pages, found: Found) -> dict[str, Table]:
+def tables(pages: Pages, found: LoadedSections) -> dict[str, Table]:
     """Return the tables that the user may view. A table whose query failed is marked as `unread`."""
     situation = found.get("situation")
     shown: dict[str, Table] = {}
@@ -62,7 +62,7 @@ def _table(url: str, rows: tuple[list[Any], int] | None) -> Table:
 
 
 def _queues(
-    pages: Pages, queues: Sequence[QueueStats] | None, situation: Situation | None, rates: Mapping[str, float]
+    pages: Pages, queues: Sequence[QueueStats] | None, situation: SystemSnapshot | None, rates: Mapping[str, float]
 ) -> tuple[list[dict[str, Any]], int] | None:
     """
     Return the queue rows, sorted by name, and the total number of queues.
@@ -85,7 +85,7 @@ def _queues(
 def _queue(pages: Pages, queue: QueueStats, serving: int, rate: float) -> dict[str, Any]:
     jobs = pages.get(Message)
     return {
-        "name": formatting.showable(queue.name),
+        "name": formatting.printable(queue.name),
         **state_of(queue, serving),
         "ready": formatting.count(queue.ready),
         "ready_url": f"{jobs}?{urlencode({'queue': queue.name, 'state': 'ready'})}" if jobs and queue.ready else "",
@@ -99,7 +99,7 @@ def _queue(pages: Pages, queue: QueueStats, serving: int, rate: float) -> dict[s
 # --- workers ------------------------------------------------------------------------------------------------
 
 
-def _workers(situation: Situation | None) -> tuple[list[dict[str, Any]], int] | None:
+def _workers(situation: SystemSnapshot | None) -> tuple[list[dict[str, Any]], int] | None:
     """Return the worker rows, unhealthy workers first, and the total number of workers."""
     if situation is None:
         return None
@@ -108,10 +108,10 @@ def _workers(situation: Situation | None) -> tuple[list[dict[str, Any]], int] | 
 
 
 def _worker(worker: WorkerStats) -> dict[str, Any]:
-    kind, state, _ = WORDS[worker.health]
+    kind, state, _ = HEALTH_LABELS[worker.health]
     return {
-        "name": formatting.showable(worker.name),
-        "host": formatting.showable(worker.host),
+        "name": formatting.printable(worker.name),
+        "host": formatting.printable(worker.host),
         "kind": kind,
         "state": state,
         "queues": formatting.shortened(worker.queues, 80),
@@ -126,7 +126,7 @@ def _worker(worker: WorkerStats) -> dict[str, Any]:
 
 
 def _streams(
-    url: str, streams: Sequence[StreamState] | None, situation: Situation | None
+    url: str, streams: Sequence[StreamState] | None, situation: SystemSnapshot | None
 ) -> tuple[list[dict[str, Any]], int] | None:
     if streams is None or situation is None:
         return None
@@ -135,17 +135,17 @@ def _streams(
     return [_stream(url, stream, situation) for stream in chosen], len(streams)
 
 
-def _stream(url: str, stream: StreamState, situation: Situation) -> dict[str, Any]:
+def _stream(url: str, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
     worst = stream.worst
     behind = Count(sum(group.lag > 0 for group in stream.groups), stream.more_groups)
     return {
-        "name": formatting.showable(stream.name),
+        "name": formatting.printable(stream.name),
         "url": f"{url}{stream.id}/change/",
         "behind": formatting.count(behind),
         "groups": f"{formatting.number(len(stream.groups))}{'+' if stream.more_groups else ''}",
         "lag": formatting.number(worst.lag) if worst and worst.lag else "",
         "age": formatting.age(worst.lag_seconds) if worst and worst.lag and worst.lag_seconds is not None else "",
-        "of": formatting.showable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
+        "of": formatting.printable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
         "dead": formatting.count(stream.dead) if stream.dead else "",
         "attention": list(stream_labels.stream_warnings(stream, situation)),
     }
@@ -165,7 +165,7 @@ def _database(health: Sequence[TableStats] | None, held: Sequence[OpenTransactio
 def _health(table: TableStats) -> dict[str, Any]:
     lags = problems.has_many_dead_rows(table)
     return {
-        "name": formatting.showable(table.name),
+        "name": formatting.printable(table.name),
         "kind": "waiting" if lags else "ready",
         "state": gettext("many dead rows") if lags else gettext("healthy"),
         "live": formatting.number(table.live),
@@ -176,11 +176,11 @@ def _health(table: TableStats) -> dict[str, Any]:
 
 def transaction(one: OpenTransaction) -> dict[str, Any]:
     """Return the template context for an open transaction, including the SQL statement that ends it."""
-    name = formatting.showable(one.name)
+    name = formatting.printable(one.name)
     return {
         "who": (gettext("prepared transaction %(name)s") if one.prepared else gettext("process %(name)s"))
         % {"name": name},
-        "about": formatting.showable(one.about),
+        "about": formatting.printable(one.about),
         "age": formatting.age(one.seconds),
         "end": f"ROLLBACK PREPARED {_quoted(name)}" if one.prepared else f"SELECT pg_terminate_backend({name})",
         "holds": gettext("prevents vacuum from removing dead rows")

@@ -133,7 +133,7 @@ ACTIONS: Final = (
 
 def action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, action: Action) -> HttpResponse:
     """Ask for confirmation, or perform the confirmed action. The caller checks the permission."""
-    named, back = {"name": formatting.showable(schedule.name)}, admin.url("change", schedule.pk)
+    named, back = {"name": formatting.printable(schedule.name)}, admin.url("change", schedule.pk)
     if request.POST.get("post") != "yes":
         context = {
             "title": action.question % named,

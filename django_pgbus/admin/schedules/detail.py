@@ -9,7 +9,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.common.markup import shown_path
+from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, has_permission
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, why_not_editable
 from django_pgbus.admin.schedules.outcomes import JobLinks, last_outcome, skip_reason
@@ -29,8 +29,8 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
     is_enabled = schedule.state not in {"paused", "removed"}
     facts = [
         (gettext("timing"), shown_timing(timing_of(schedule))),
-        (gettext("next run"), formatting.moment(schedule.next_slot) if is_enabled else formatting.NOTHING),
-        (gettext("last run"), formatting.moment(schedule.last_slot) or formatting.NOTHING),
+        (gettext("next run"), formatting.timestamp(schedule.next_slot) if is_enabled else formatting.EMPTY_VALUE),
+        (gettext("last run"), formatting.timestamp(schedule.last_slot) or formatting.EMPTY_VALUE),
         (gettext("last outcome"), last_outcome(schedule, jobs)),
         (gettext("missed slots"), MISSED_CHOICES.get(schedule.missed, schedule.missed)),
         (gettext("maximum number of missed slots"), schedule.max_missed if schedule.missed == "all" else None),
@@ -39,24 +39,24 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         (gettext("queue"), schedule.queue),
         (gettext("priority"), schedule.priority),
         (gettext("backend"), schedule.backend),
-        (gettext("created at"), formatting.moment(schedule.created_at)),
+        (gettext("created at"), formatting.timestamp(schedule.created_at)),
     ]
     return {
-        "title": formatting.showable(schedule.name),
-        "crumb": formatting.showable(schedule.name),
+        "title": formatting.printable(schedule.name),
+        "crumb": formatting.printable(schedule.name),
         "state": shown_state(schedule.state),
         "explanation": _explanation(schedule),
         "buttons": _buttons(admin, request, schedule),
         "history_url": admin.url("history", schedule.pk),
         "facts": [(label, value) for label, value in facts if value is not None],
-        "task": shown_path(schedule.task),
+        "task": path_html(schedule.task),
         "is_task_missing": task is None,
         "arguments": payloads.arguments(schedule.payload, task),
         "slots": shown_slots(timing_of(schedule)) if is_enabled else [],
         "skips": [
             {
-                "first": formatting.moment(skip.first),
-                "last": formatting.moment(skip.last),
+                "first": formatting.timestamp(skip.first),
+                "last": formatting.timestamp(skip.last),
                 "count": gettext("many") if skip.count is None else formatting.number(skip.count),
                 "reason": skip_reason(skip),
                 "job": jobs.shown(skip.job_id),
@@ -64,17 +64,17 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
             for skip in skips
         ],
         "traceback": schedule.error,
-        "error_at": formatting.moment(schedule.error_at),
+        "error_at": formatting.timestamp(schedule.error_at),
     }
 
 
 def _explanation(schedule: Any) -> str:
     match schedule.state:
         case "paused":
-            person = formatting.showable(schedule.paused_by) or gettext("an unknown user")
+            person = formatting.printable(schedule.paused_by) or gettext("an unknown user")
             return gettext("by %(person)s, %(time)s") % {
                 "person": person,
-                "time": formatting.moment(schedule.paused_at),
+                "time": formatting.timestamp(schedule.paused_at),
             }
         case "failing":
             return gettext("Workers cannot enqueue its job, and keep trying. See the error below.")

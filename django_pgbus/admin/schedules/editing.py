@@ -33,7 +33,7 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
         title = gettext("Add schedule")
         context = {"back": admin.url("changelist"), "needs_setting": not get_settings().SCHEDULABLE_TASKS}
     else:
-        title = gettext("Edit schedule %(name)s") % {"name": formatting.showable(schedule.name)}
+        title = gettext("Edit schedule %(name)s") % {"name": formatting.printable(schedule.name)}
         context = {"back": admin.url("change", schedule.pk), "refusal": why_not_editable(schedule)}
     context |= {"title": title, "crumb": title}
     if context.get("needs_setting") or context.get("refusal"):
@@ -46,7 +46,7 @@ def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None
         except (InvalidSchedule, InvalidPayload, InvalidTask) as error:
             form.add_refusal(error)
         else:
-            text = gettext("Saved schedule %(name)s.") % {"name": formatting.showable(saved.name)}
+            text = gettext("Saved schedule %(name)s.") % {"name": formatting.printable(saved.name)}
             admin.message_user(request, text, messages.SUCCESS)
             return HttpResponseRedirect(admin.url("change", saved.pk))
     if form.timing is not None:

@@ -47,7 +47,7 @@ class JobLinks:
     def shown(self, id: int | None) -> SafeString | str:
         """Return a job's state and id. The id is a link if the user may see the job."""
         if not isinstance(id, int):
-            return formatting.NOTHING
+            return formatting.EMPTY_VALUE
         name = gettext("Job %(id)s") % {"id": id}
         if (state := self._states.get(id)) is None:
             return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
@@ -68,7 +68,7 @@ def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
     """Return the schedule's error, or why its last run was skipped, or its last job."""
     template = '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet pgbus-error">{}</span>'
     if schedule.error:
-        return format_html(template, "lost", gettext("error"), payloads.last_line("", schedule.error))
+        return format_html(template, "lost", gettext("error"), payloads.error_summary("", schedule.error))
     skips = read_skips(schedule.skips)
     if skips and skips[0].after_job_id == schedule.last_job_id:
         return format_html(template, "waiting", gettext("skipped"), skip_reason(skips[0]))

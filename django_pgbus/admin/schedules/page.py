@@ -18,8 +18,8 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, within_bounds
-from django_pgbus.admin.common.markup import shown_path
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
 from django_pgbus.admin.schedules.detail import detail_context
 from django_pgbus.admin.schedules.editing import form_view
@@ -76,7 +76,7 @@ class ScheduleAdmin(PgbusAdmin):
 
     # --- views --------------------------------------------------------------------------------------------
 
-    @within_bounds
+    @with_statement_timeout
     def upcoming_view(self, request: HttpRequest) -> HttpResponse:
         """Show what runs in the next 24 hours."""
         if not self.has_view_permission(request):
@@ -91,7 +91,7 @@ class ScheduleAdmin(PgbusAdmin):
             raise PermissionDenied
         return form_view(self, request) if request.method in METHODS else HttpResponseNotAllowed(METHODS)
 
-    @within_bounds
+    @with_statement_timeout
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
@@ -128,7 +128,7 @@ class ScheduleAdmin(PgbusAdmin):
         term = search_term.strip()
         return queryset.filter(Q(name__icontains=term) | Q(task__icontains=term)) if term else queryset, False
 
-    def finish_list(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Attach the last outcome to each row, with one query for all their jobs."""
         schedules = context["cl"].result_list
         jobs = JobLinks(self, request, [schedule.last_job_id for schedule in schedules])
@@ -140,9 +140,9 @@ class ScheduleAdmin(PgbusAdmin):
         """Return the linked name, and the task's path if that is not the name. One column leaves room for the others."""
         url = self.url("change", obj.pk)
         if obj.name == obj.task:
-            return format_html('<a href="{}">{}</a>', url, shown_path(obj.task))
+            return format_html('<a href="{}">{}</a>', url, path_html(obj.task))
         return format_html(
-            '<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, obj.name, shown_path(obj.task)
+            '<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, obj.name, path_html(obj.task)
         )
 
     @admin.display(description=_("timing"))
@@ -158,14 +158,14 @@ class ScheduleAdmin(PgbusAdmin):
     @admin.display(description=_("next run"), ordering="next_slot")
     def next_run(self, obj: Any) -> str:
         """Return the time of the next run, unless the schedule is paused or removed."""
-        return formatting.NOTHING if obj.state in {"paused", "removed"} else formatting.clock(obj.next_slot)
+        return formatting.EMPTY_VALUE if obj.state in {"paused", "removed"} else formatting.clock(obj.next_slot)
 
     @admin.display(description=_("last run"))
     def last_run(self, obj: Any) -> str:
         """Return the time for which the schedule's last job was scheduled."""
-        return formatting.clock(obj.last_slot) or formatting.NOTHING
+        return formatting.clock(obj.last_slot) or formatting.EMPTY_VALUE
 
     @admin.display(description=_("last outcome"))
     def outcome(self, obj: Any) -> Any:
-        """Return the outcome of the last run, which finish_list() attached to the row."""
+        """Return the outcome of the last run, which extend_list_context() attached to the row."""
         return obj.last_outcome

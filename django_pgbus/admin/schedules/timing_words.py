@@ -32,7 +32,7 @@ def shown_timing(timing: Timing) -> SafeString:
     description = describe(timing)
     if timing.cron is None:
         return format_html("{}", description)
-    cron, zone = formatting.showable(timing.cron), formatting.showable(timing.timezone)
+    cron, zone = formatting.printable(timing.cron), formatting.printable(timing.timezone)
     if not description:
         return format_html('<code>{}</code> <span class="pgbus-quiet">{}</span>', cron, zone)
     return format_html('{} <span class="pgbus-quiet"><code>{}</code> {}</span>', description, cron, zone)

@@ -42,9 +42,9 @@ def shown_slots(timing: Timing) -> list[dict[str, str]]:
     """Return the next five run times in the current time zone, and in the schedule's if its offset differs."""
     now, rows = store.database_now(), []
     for slot in next_slots(timing, now):
-        row = {"time": formatting.moment(slot), "wait": formatting.age((slot - now).total_seconds())}
+        row = {"time": formatting.timestamp(slot), "wait": formatting.age((slot - now).total_seconds())}
         if timing.cron is not None:
-            local = formatting.moment(slot.astimezone(timing.zone).replace(tzinfo=None))
+            local = formatting.timestamp(slot.astimezone(timing.zone).replace(tzinfo=None))
             row["local"] = "" if local == row["time"] else f"{local} {timing.timezone}"
         rows.append(row)
     return rows
@@ -57,9 +57,9 @@ def upcoming_context(admin: PgbusAdmin, request: HttpRequest) -> dict[str, Any]:
     page = BoundedPaginator(due.order_by("next_slot", "pk"), admin.list_per_page).get_page(request.GET.get("p"))
     rows = [
         {
-            "name": formatting.showable(schedule.name),
+            "name": formatting.printable(schedule.name),
             "url": admin.url("change", schedule.pk),
-            "time": formatting.moment(schedule.next_slot),
+            "time": formatting.timestamp(schedule.next_slot),
             "timing": shown_timing(timing_of(schedule)),
             "runs": _count_runs(schedule, now),
             "state": shown_state(schedule.state),

@@ -14,9 +14,9 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import BATCH, LISTED
-from django_pgbus.admin.common.params import parsed_moment
-from django_pgbus.admin.locks.actions import Log, Told
+from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS
+from django_pgbus.admin.common.object_actions import AdminLog, UserMessage
+from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
     GroupAction,
@@ -29,9 +29,9 @@ from django_pgbus.admin.streams.group_actions import (
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
-from django_pgbus.queues.stats import LIMIT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import retry_entries, stats
-from django_pgbus.streams.states import FailedEntry, StreamState
+from django_pgbus.streams.states import FailedEntryDetail, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 MAX_LOGGED_NAMES: Final = 10  # The most entry positions, or consumer groups, named in one admin log entry.
@@ -43,7 +43,7 @@ class SelectedEntries:
     """The failed entries that the user selected in one stream."""
 
     stream: StreamState
-    entries: tuple[FailedEntry, ...]
+    entries: tuple[FailedEntryDetail, ...]
 
 
 class EntryAction(StreamAction):
@@ -60,24 +60,24 @@ class EntryAction(StreamAction):
         entries = tuple(entry for entry in stats.failed(stream.id, ids) if self.applies_to(entry))
         return SelectedEntries(stream=stream, entries=entries) if entries else None
 
-    def applies_to(self, entry: FailedEntry) -> bool:
+    def applies_to(self, entry: FailedEntryDetail) -> bool:
         """Return True if this action can be applied to `entry`."""
         raise NotImplementedError
 
     def list_context(self, found: SelectedEntries) -> dict[str, Any]:
         """Return the context that lists the entries on the confirmation page."""
-        shown = found.entries[:LISTED]
+        shown = found.entries[:MAX_LISTED_JOBS]
         left = len(found.entries) - len(shown)
         return {
             "rows": [_ConfirmationRow(entry) for entry in shown],
             "not_listed": formatting.number(left) if left else "",
         }
 
-    def apply_in_batches(self, found: SelectedEntries, log: Log, text: str) -> int:
+    def apply_in_batches(self, found: SelectedEntries, log: AdminLog, text: str) -> int:
         """Apply the action in batches, with one admin log entry per batch. Return the number of entries changed."""
         return _in_batches([entry.id for entry in found.entries], lambda ids: self._transaction(found, ids, log, text))
 
-    def _transaction(self, found: SelectedEntries, ids: Sequence[int], log: Log, text: str) -> int:
+    def _transaction(self, found: SelectedEntries, ids: Sequence[int], log: AdminLog, text: str) -> int:
         with transaction.atomic(using=database()):
             done = self.apply(ids, log)
             if done:
@@ -87,7 +87,7 @@ class EntryAction(StreamAction):
                 )
             return done
 
-    def apply(self, ids: Sequence[int], log: Log) -> int:
+    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
         """Apply the action to these entries and return the number changed."""
         raise NotImplementedError
 
@@ -99,11 +99,11 @@ class RedriveEntries(EntryAction):
     permissions = (VIEW, "pgbus.redrive_entry")
     label = _("Redrive")
 
-    def applies_to(self, entry: FailedEntry) -> bool:
+    def applies_to(self, entry: FailedEntryDetail) -> bool:
         """Return True if the entry is a dead letter."""
         return entry.status == "dead"
 
-    def apply(self, ids: Sequence[int], log: Log) -> int:
+    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
         """Redrive the entries."""
         return retry_entries.redrive(ids, by=log.by)
 
@@ -111,7 +111,7 @@ class RedriveEntries(EntryAction):
         """Return the context of the confirmation page."""
         return {**_redrive_confirmation(Count(len(found.entries))), **self.list_context(found)}
 
-    def carry_out(self, found: SelectedEntries, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: SelectedEntries, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Redrive the entries and yield a message with their number."""
         yield _redrive_message(
             self.apply_in_batches(found, log, gettext("Redrove %(number)s of %(groups)s: %(positions)s."))
@@ -125,11 +125,11 @@ class DiscardEntries(EntryAction):
     permissions = (VIEW, "pgbus.discard_entry")
     label = _("Discard")
 
-    def applies_to(self, entry: FailedEntry) -> bool:
+    def applies_to(self, entry: FailedEntryDetail) -> bool:
         """Return True unless a worker is currently handling the entry."""
         return entry.status != "running"
 
-    def apply(self, ids: Sequence[int], log: Log) -> int:
+    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
         """Discard the entries."""
         return retry_entries.discard(ids, by=log.by)
 
@@ -137,7 +137,7 @@ class DiscardEntries(EntryAction):
         """Return the context of the confirmation page."""
         return {**_discard_confirmation(Count(len(found.entries))), **self.list_context(found)}
 
-    def carry_out(self, found: SelectedEntries, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: SelectedEntries, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Discard the entries and yield a message with their number."""
         yield _discard_message(
             self.apply_in_batches(found, log, gettext("Discarded %(number)s of %(groups)s: %(positions)s."))
@@ -160,10 +160,10 @@ class DeadLettersAction(GroupAction):
         """Return the hidden timestamp for the form, and the limit per action if the group exceeds it."""
         return {
             "hidden": [("seen", found.stream.now.isoformat())],
-            "most": formatting.number(LIMIT) if found.state.dead.more else "",
+            "most": formatting.number(MAX_COUNT) if found.state.dead.more else "",
         }
 
-    def apply_in_batches(self, found: SelectedGroup, form: QueryDict, log: Log, text: Callable[[int], str]) -> int:
+    def apply_in_batches(self, found: SelectedGroup, form: QueryDict, log: AdminLog, text: Callable[[int], str]) -> int:
         """Apply the action in batches, with one admin log entry per batch. Return the number of entries changed."""
         seen = _shown_at(form)
         assert seen is not None
@@ -179,7 +179,7 @@ class DeadLettersAction(GroupAction):
 
         return _in_batches(stats.dead_ids(found.state.id, seen), transition)
 
-    def apply(self, ids: Sequence[int], log: Log) -> int:
+    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
         """Apply the action to these entries and return the number changed."""
         raise NotImplementedError
 
@@ -192,7 +192,7 @@ class RedriveDead(DeadLettersAction):
     label = _("Redrive dead letters")
     gone = _("Nothing was changed: this group no longer has any dead letters.")
 
-    def apply(self, ids: Sequence[int], log: Log) -> int:
+    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
         """Redrive the entries."""
         return retry_entries.redrive(ids, by=log.by)
 
@@ -200,7 +200,7 @@ class RedriveDead(DeadLettersAction):
         """Return the context of the confirmation page."""
         return {**_redrive_confirmation(found.state.dead, found.names["group"]), **self.list_context(found)}
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Redrive the dead letters and yield a message with their number."""
         yield _redrive_message(self.apply_in_batches(found, form, log, _redrive_log_format))
 
@@ -213,7 +213,7 @@ class DiscardDead(DeadLettersAction):
     label = _("Discard dead letters")
     gone = _("Nothing was changed: this group no longer has any dead letters.")
 
-    def apply(self, ids: Sequence[int], log: Log) -> int:
+    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
         """Discard the entries."""
         return retry_entries.discard(ids, by=log.by)
 
@@ -221,7 +221,7 @@ class DiscardDead(DeadLettersAction):
         """Return the context of the confirmation page."""
         return {**_discard_confirmation(found.state.dead, found.names["group"]), **self.list_context(found)}
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Discard the dead letters and yield a message with their number."""
         yield _discard_message(self.apply_in_batches(found, form, log, _discard_log_format))
 
@@ -234,7 +234,7 @@ DISCARD_DEAD: Final = DiscardDead()
 
 def _shown_at(form: QueryDict) -> datetime | None:
     """Return the time at which the confirmation page was shown, or None if the form has no timezone-aware timestamp."""
-    seen = parsed_moment(form.get("seen", ""))
+    seen = parse_timestamp(form.get("seen", ""))
     return seen if seen is not None and seen.tzinfo is not None else None
 
 
@@ -244,11 +244,11 @@ class _ConfirmationRow:
     # The confirmation template is shared with jobs, and marks a row as not importable unless this is true.
     found_task = True
 
-    def __init__(self, entry: FailedEntry) -> None:
+    def __init__(self, entry: FailedEntryDetail) -> None:
         self.entry = entry
 
     def __str__(self) -> str:
-        params = {"position": formatting.number(self.entry.position), "group": formatting.showable(self.entry.group)}
+        params = {"position": formatting.number(self.entry.position), "group": formatting.printable(self.entry.group)}
         return gettext("entry %(position)s of group %(group)s") % params
 
 
@@ -296,12 +296,12 @@ def _discard_confirmation(count: Count, group: str = "") -> dict[str, Any]:
     }
 
 
-def _redrive_message(number: int) -> Told:
+def _redrive_message(number: int) -> UserMessage:
     text = ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", number)
     return text % {"number": formatting.number(number)}, messages.SUCCESS if number else messages.WARNING
 
 
-def _discard_message(number: int) -> Told:
+def _discard_message(number: int) -> UserMessage:
     text = ngettext("%(number)s failed entry was discarded.", "%(number)s failed entries were discarded.", number)
     return text % {"number": formatting.number(number)}, messages.SUCCESS if number else messages.WARNING
 
@@ -324,10 +324,10 @@ def _discard_log_format(number: int) -> str:
     )
 
 
-def _log_params(entries: Sequence[FailedEntry], done: int) -> dict[str, str]:
+def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, str]:
     """Return the placeholder values for an admin log entry. Only the first few positions and groups are named."""
     positions = ", ".join(formatting.number(entry.position) for entry in entries[:MAX_LOGGED_NAMES])
-    named = sorted({formatting.showable(entry.group) for entry in entries})[:MAX_LOGGED_NAMES]
+    named = sorted({formatting.printable(entry.group) for entry in entries})[:MAX_LOGGED_NAMES]
     return {
         "number": ngettext("%(number)s failed entry", "%(number)s failed entries", done)
         % {"number": formatting.number(done)},
@@ -337,5 +337,5 @@ def _log_params(entries: Sequence[FailedEntry], done: int) -> dict[str, str]:
 
 
 def _in_batches(ids: Sequence[int], transition: Any) -> int:
-    starts = range(0, len(ids), BATCH)
-    return sum(retrying(lambda: transition(ids[start : start + BATCH])) for start in starts)  # noqa: B023
+    starts = range(0, len(ids), JOBS_PER_TRANSACTION)
+    return sum(retrying(lambda: transition(ids[start : start + JOBS_PER_TRANSACTION])) for start in starts)  # noqa: B023

@@ -18,7 +18,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.locks.actions import KeyDecision, Log, Told
+from django_pgbus.admin.common.object_actions import AdminLog, ObjectAction, UserMessage
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
@@ -43,10 +43,10 @@ class SelectedGroup:
     @property
     def names(self) -> dict[str, str]:
         """Return the stream and group names as placeholder values for messages."""
-        return {"stream": formatting.showable(self.stream.name), "group": formatting.showable(self.state.name)}
+        return {"stream": formatting.printable(self.stream.name), "group": formatting.printable(self.state.name)}
 
 
-class StreamAction(KeyDecision):
+class StreamAction(ObjectAction):
     """Base class for actions on a stream, its groups or its entries."""
 
     def key(self, found: Any) -> str:
@@ -82,7 +82,7 @@ class PauseGroup(GroupAction):
             "button": _("Pause group"),
         }
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Pause the group and write the admin log entry in one transaction."""
         try:
             with transaction.atomic(using=database()):
@@ -110,7 +110,7 @@ class ResumeGroup(GroupAction):
             "button": _("Resume group"),
         }
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Resume the group and write the admin log entry in one transaction."""
         try:
             with transaction.atomic(using=database()):
@@ -136,7 +136,7 @@ class OverrideRetention(StreamAction):
 
     def ask(self, found: StreamState) -> dict[str, Any]:
         """Return the context of the confirmation page. When enabling drops, list the groups that could lose entries."""
-        named = {"stream": formatting.showable(found.name)}
+        named = {"stream": formatting.printable(found.name)}
         if found.drops_unhandled:
             return {
                 "title": gettext("Keep unhandled entries in stream %(stream)s?") % named,
@@ -165,7 +165,7 @@ class OverrideRetention(StreamAction):
         """Also require the form to state whether unhandled entries are dropped or kept."""
         return super().confirmed(form) and form.get("drops") in {"yes", "no"}
 
-    def carry_out(self, found: StreamState, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: StreamState, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Save the setting and write the admin log entry in one transaction."""
         drops = form["drops"] == "yes"
         text = gettext("Retention now keeps unhandled entries.")
@@ -200,7 +200,7 @@ def find_group(query: QueryDict) -> SelectedGroup | None:
     return SelectedGroup(stream=stream, state=stream.groups[0]) if stream and stream.groups else None
 
 
-def log_stream_change(log: Log, stream: StreamState, text: str) -> None:
+def log_stream_change(log: AdminLog, stream: StreamState, text: str) -> None:
     """Add an entry to the stream's history in the admin log."""
     log(StreamLog(id=stream.id, name=stream.name), text)
 
@@ -210,6 +210,6 @@ def _lagging_groups_text(lagging: Sequence[GroupState]) -> str:
         return gettext("No group is currently behind.")
     text = ngettext("Currently behind: group %(names)s.", "Currently behind: groups %(names)s.", len(lagging))
     descriptions = [
-        f"{formatting.showable(group.name)} ({stream_labels.lag(group)})" for group in lagging[:MAX_LISTED_GROUPS]
+        f"{formatting.printable(group.name)} ({stream_labels.lag(group)})" for group in lagging[:MAX_LISTED_GROUPS]
     ]
     return text % {"names": ", ".join(descriptions) + (" …" if len(lagging) > MAX_LISTED_GROUPS else "")}

@@ -10,8 +10,8 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.diagnostics.group_status import Blocker, GroupStatus, blockers, is_followed, status_of
-from django_pgbus.diagnostics.job_status import Kind, Situation, Standing, Text
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal, StreamState
+from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState
 
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
@@ -19,49 +19,49 @@ MAX_LISTED_GROUPS: Final = 3
 # Warn if a consumer group has waited this long for an open transaction. Shorter waits are normal.
 TRANSACTION_WARNING_SECONDS: Final = 30.0
 
-REFUSALS: Final[dict[Refusal, Text]] = {
-    Refusal.FENCE: _(
+HALT_REASON_TEXTS: Final[dict[HaltReason, Text]] = {
+    HaltReason.FENCE: _(
         "The group's cursor was written by a version that uses a different rule to decide which positions are final."
     ),
-    Refusal.EPOCH: _(
+    HaltReason.EPOCH: _(
         "The group's cursor belongs to a different log. The database was restored into another cluster, or the "
         "stream's log was truncated."
     ),
-    Refusal.HEAD: _(
+    HaltReason.HEAD: _(
         "The group's cursor is past the end of the stream's log. Entries were lost, possibly because a backup was "
         "restored."
     ),
 }
 
 # The colour, label and explanation of each status.
-STATUS_LABELS: Final[dict[GroupStatus, tuple[Kind, Text, Text]]] = {
+STATUS_LABELS: Final[dict[GroupStatus, tuple[StatusKind, Text, Text]]] = {
     GroupStatus.NOT_STARTED: (
-        Kind.WAITING,
+        StatusKind.WAITING,
         _("not started"),
         _("The group gets a cursor when its first worker starts."),
     ),
-    GroupStatus.HALTED: (Kind.LOST, _("halted"), ""),
+    GroupStatus.HALTED: (StatusKind.LOST, _("halted"), ""),
     GroupStatus.PAUSED: (
-        Kind.WAITING,
+        StatusKind.WAITING,
         _("paused"),
         _("Paused since %(time)s. New entries wait until the group is resumed."),
     ),
     GroupStatus.NO_WORKER: (
-        Kind.LOST,
+        StatusKind.LOST,
         _("no worker"),
         _("Entries are waiting, but no running worker consumes this group."),
     ),
     GroupStatus.CAUGHT_UP_NO_WORKER: (
-        Kind.WAITING,
+        StatusKind.WAITING,
         _("caught up, no worker"),
         _("No running worker consumes this group. New entries will wait."),
     ),
-    GroupStatus.WORKER_UNRESPONSIVE: (Kind.WAITING, _("worker unresponsive"), ""),
-    GroupStatus.WORKING: (Kind.RUNNING, _("working"), ""),
-    GroupStatus.BLOCKED_BY_ENTRY: (Kind.WAITING, _("blocked by an entry"), ""),
-    GroupStatus.WAITING_FOR_TRANSACTION: (Kind.WAITING, _("waiting for a transaction"), ""),
-    GroupStatus.BEHIND: (Kind.RUNNING, _("behind"), ""),
-    GroupStatus.CAUGHT_UP: (Kind.READY, _("caught up"), ""),
+    GroupStatus.WORKER_UNRESPONSIVE: (StatusKind.WAITING, _("worker unresponsive"), ""),
+    GroupStatus.WORKING: (StatusKind.RUNNING, _("working"), ""),
+    GroupStatus.BLOCKED_BY_ENTRY: (StatusKind.WAITING, _("blocked by an entry"), ""),
+    GroupStatus.WAITING_FOR_TRANSACTION: (StatusKind.WAITING, _("waiting for a transaction"), ""),
+    GroupStatus.BEHIND: (StatusKind.RUNNING, _("behind"), ""),
+    GroupStatus.CAUGHT_UP: (StatusKind.READY, _("caught up"), ""),
 }
 
 BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
@@ -88,7 +88,7 @@ BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
 }
 
 
-def standing(stream: StreamState, group: GroupState, situation: Situation) -> Standing:
+def standing(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> DisplayStatus:
     """Return the group's status label, colour and explanation."""
     status = status_of(group, followed=is_followed(stream, group, situation))
     kind, label, reason = STATUS_LABELS[status]
@@ -96,19 +96,19 @@ def standing(stream: StreamState, group: GroupState, situation: Situation) -> St
         reason = halt_reason(group)
     elif status is GroupStatus.PAUSED:
         reason = str(reason) % {"time": formatting.clock(group.paused_at)}
-    return Standing(kind=kind, state=label, reason=reason)
+    return DisplayStatus(kind=kind, state=label, reason=reason)
 
 
-def stream_warnings(stream: StreamState, situation: Situation) -> Iterator[dict[str, str]]:
+def stream_warnings(stream: StreamState, situation: SystemSnapshot) -> Iterator[dict[str, str]]:
     """Yield the stream's warnings, each with its text and the `kind` that selects its colour."""
     if not stream.has_log:
         yield {"kind": "lost", "text": gettext("The stream's log table does not exist. Run `migrate` to create it.")}
     for group in stream.groups:
         status = standing(stream, group, situation)
-        params = {"group": formatting.showable(group.name), "state": status.state}
-        if status.kind is Kind.LOST or group.paused or not group.begun:
+        params = {"group": formatting.printable(group.name), "state": status.state}
+        if status.kind is StatusKind.LOST or group.paused or not group.begun:
             yield {"kind": status.kind.value, "text": gettext("Group %(group)s: %(state)s.") % params}
-        elif any(isinstance(hold, HeldByHole) and not hold.proven for hold in group.holds) and (
+        elif any(isinstance(hold, HeldByGap) and not hold.proven for hold in group.holds) and (
             group.lag_seconds is None or group.lag_seconds > TRANSACTION_WARNING_SECONDS
         ):
             yield {"kind": "waiting", "text": gettext("Group %(group)s is waiting for a transaction.") % params}
@@ -125,7 +125,7 @@ def stream_warnings(stream: StreamState, situation: Situation) -> Iterator[dict[
             "Expired entries are being kept for groups %(names)s.",
             len(pinned),
         )
-        names = ", ".join(formatting.showable(group.name) for group in pinned[:MAX_LISTED_GROUPS]) + (
+        names = ", ".join(formatting.printable(group.name) for group in pinned[:MAX_LISTED_GROUPS]) + (
             " …" if len(pinned) > MAX_LISTED_GROUPS else ""
         )
         yield {"kind": "waiting", "text": text % {"names": names}}
@@ -133,17 +133,17 @@ def stream_warnings(stream: StreamState, situation: Situation) -> Iterator[dict[
 
 def halt_reason(group: GroupState) -> str:
     """Return why the consumer group is halted. The template appends the command from `repair_command()`."""
-    why = REFUSALS[group.refusal] if group.refusal else ""
+    why = HALT_REASON_TEXTS[group.refusal] if group.refusal else ""
     stop = gettext("Stop the group's workers and run:")  # xgettext does not extract messages from f-strings.
     return f"{why} {stop}"
 
 
 def repair_command(stream: str, group: str) -> str:
     """Return the command that restarts a consumer group halted because its saved position does not match the stream."""
-    return f"pgbus_doctor --repair-cursor {formatting.showable(stream)}/{formatting.showable(group)}"
+    return f"pgbus_doctor --repair-cursor {formatting.printable(stream)}/{formatting.printable(group)}"
 
 
-def holds(group: GroupState, situation: Situation) -> list[str]:
+def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that keeps the consumer group from advancing, lowest position first.
 
@@ -177,32 +177,32 @@ def rounded(number: int) -> str:
     return formatting.number(int(round(number, -max(0, len(str(number)) - 3))))
 
 
-def _blocker_params(hold: Hold, situation: Situation) -> dict[str, str]:
+def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, str]:
     """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
     match hold:
         case HeldByLease():
             return {
                 "low": formatting.number(hold.low),
                 "high": formatting.number(hold.high),
-                "worker": formatting.showable(situation.name_of(hold.worker)),
+                "worker": formatting.printable(situation.name_of(hold.worker)),
                 "time": formatting.clock(hold.claimed_at),
                 "until": formatting.clock(hold.until),
             }
         case HeldByEntry():
             return {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
-        case HeldByHole():
+        case HeldByGap():
             return {"position": formatting.number(hold.position), **_transaction_params(hold)}
 
 
-def _transaction_params(hold: HeldByHole) -> dict[str, str]:
+def _transaction_params(hold: HeldByGap) -> dict[str, str]:
     if (writer := hold.writer) is None:
         return {}
     who = writer.application or writer.person
     age = "" if writer.seconds is None else gettext(", open for %(age)s") % {"age": formatting.age(writer.seconds)}
     return {
-        "name": formatting.showable(writer.gid),
+        "name": formatting.printable(writer.gid),
         "pid": str(writer.pid),
-        "database": formatting.showable(writer.database or ""),
-        "who": gettext(" (%(name)s)") % {"name": formatting.showable(who)} if who else "",
+        "database": formatting.printable(writer.database or ""),
+        "who": gettext(" (%(name)s)") % {"name": formatting.printable(who)} if who else "",
         "age": age,
     }

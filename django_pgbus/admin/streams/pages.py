@@ -19,26 +19,26 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import within_bounds
-from django_pgbus.admin.common.markup import shown_path
-from django_pgbus.admin.common.object_pages import KeyDecidingAdmin
-from django_pgbus.admin.common.params import parsed_text
-from django_pgbus.admin.common.payloads import last_line
-from django_pgbus.admin.locks.actions import KeyDecision
+from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.object_actions import ObjectAction
+from django_pgbus.admin.common.object_pages import ObjectActionAdmin
+from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.common.payloads import error_summary
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams import payloads
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME
 from django_pgbus.admin.streams.rewind import REWIND
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Kind, Situation, Text
+from django_pgbus.diagnostics.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import (
-    Content,
-    Failed,
-    FailedEntry,
+    EntryContent,
+    FailedEntryDetail,
+    FailedEntrySummary,
     GroupState,
     LeaseState,
     PartitionState,
@@ -51,17 +51,17 @@ from django_pgbus.tasks.results import parsed_id
 MAX_SEARCH_LENGTH: Final = 100
 MAX_PARTITIONS_SHOWN: Final = 30
 MAX_KEY_LENGTH: Final = 80
-ENTRY_LABELS: Final[dict[str, tuple[Kind, Text]]] = {
-    "dead": (Kind.LOST, _("dead letter")),
-    "running": (Kind.RUNNING, _("running")),
-    "ready": (Kind.WAITING, _("retrying")),
+ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
+    "dead": (StatusKind.LOST, _("dead letter")),
+    "running": (StatusKind.RUNNING, _("running")),
+    "ready": (StatusKind.WAITING, _("retrying")),
 }
 
 
-class StreamsAdmin(KeyDecidingAdmin):
+class StreamsAdmin(ObjectActionAdmin):
     """A list of the streams, a page for each, and a page for each failed entry."""
 
-    key_decisions = (PAUSE, RESUME, REWIND, OVERRIDE, REDRIVE, DISCARD, REDRIVE_DEAD, DISCARD_DEAD)
+    object_actions = (PAUSE, RESUME, REWIND, OVERRIDE, REDRIVE, DISCARD, REDRIVE_DEAD, DISCARD_DEAD)
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the list, the actions and the pages of a single stream."""
@@ -80,28 +80,28 @@ class StreamsAdmin(KeyDecidingAdmin):
 
     # --- the list -----------------------------------------------------------------------------------------
 
-    @within_bounds
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Return the list of streams."""
         if not self.has_view_permission(request):
             raise PermissionDenied
-        search = parsed_text(request.GET, "q", MAX_SEARCH_LENGTH)
-        found = stats.overview(stats.MOST_STREAMS + 1, search)
-        shown = found[: stats.MOST_STREAMS]
-        situation = job_status.situation()
+        search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
+        found = stats.overview(stats.MAX_STREAMS + 1, search)
+        shown = found[: stats.MAX_STREAMS]
+        situation = job_status.read_snapshot()
         context = {
             "title": _("Streams"),
             "rows": [self._row(stream, situation) for stream in shown],
-            "search": formatting.showable(search),
+            "search": formatting.printable(search),
             "all_url": self.url("changelist"),
             "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
         }
         return self.page(request, "streams.html", {**context, **(extra_context or {})})
 
-    def _row(self, stream: StreamState, situation: Situation) -> dict[str, Any]:
+    def _row(self, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
         worst = stream.worst
         return {
-            "name": formatting.showable(stream.name),
+            "name": formatting.printable(stream.name),
             "url": self.url("change", stream.id),
             "head": formatting.number(stream.head),
             "entries": stream_labels.estimate(stream.entries),
@@ -109,7 +109,7 @@ class StreamsAdmin(KeyDecidingAdmin):
             "groups": f"{formatting.number(len(stream.groups))}{'+' if stream.more_groups else ''}",
             "lag": stream_labels.lag(worst) if worst and worst.lag else "",
             "lag_age": formatting.age(worst.lag_seconds) if worst and worst.lag_seconds is not None else "",
-            "lag_of": formatting.showable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
+            "lag_of": formatting.printable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
             "dead": formatting.count(stream.dead) if stream.dead else "",
             "many_dead": stream.dead.number,
             "warnings": list(stream_labels.stream_warnings(stream, situation)),
@@ -117,7 +117,7 @@ class StreamsAdmin(KeyDecidingAdmin):
 
     # --- one stream ---------------------------------------------------------------------------------------
 
-    @within_bounds
+    @with_statement_timeout
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
@@ -129,17 +129,17 @@ class StreamsAdmin(KeyDecidingAdmin):
             return self._not_found_redirect(request, object_id)
         chosen = next((group for group in stream.groups if group.name == request.GET.get("group")), None)
         groups = stream.groups if chosen is None else (chosen,)
-        situation = job_status.situation()
+        situation = job_status.read_snapshot()
         parts = stats.partitions(stream)
         context = {
-            "title": gettext("Stream %(name)s") % {"name": formatting.showable(stream.name)},
-            "crumb": formatting.showable(stream.name),
+            "title": gettext("Stream %(name)s") % {"name": formatting.printable(stream.name)},
+            "crumb": formatting.printable(stream.name),
             "object_url": self.url("change", stream.id),
             "history_url": self.url("history", stream.id),
             "warnings": list(stream_labels.stream_warnings(stream, situation)),
             "cards": list(_cards(stream)),
             "groups": self._groups(request, stream, situation),
-            "chosen": formatting.showable(chosen.name) if chosen else "",
+            "chosen": formatting.printable(chosen.name) if chosen else "",
             "failed": self._failed(request, stream, groups),
             "leases": self._leases(stream, groups, situation),
             "retention": self._retention(request, stream, parts),
@@ -155,7 +155,7 @@ class StreamsAdmin(KeyDecidingAdmin):
         missing: HttpResponse = self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined]
         return missing
 
-    def _groups(self, request: HttpRequest, stream: StreamState, situation: Situation) -> dict[str, Any]:
+    def _groups(self, request: HttpRequest, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
         rows = [self._group(request, stream, group, situation) for group in stream.groups]
         return {
             "rows": rows,
@@ -164,15 +164,15 @@ class StreamsAdmin(KeyDecidingAdmin):
         }
 
     def _group(
-        self, request: HttpRequest, stream: StreamState, group: GroupState, situation: Situation
+        self, request: HttpRequest, stream: StreamState, group: GroupState, situation: SystemSnapshot
     ) -> dict[str, Any]:
         """Return the template row for a consumer group: its status, lag, counts and action buttons."""
         group_url = f"{self.url('change', stream.id)}?{urlencode({'group': group.name})}"
         failed = group.ready + group.running
         return {
-            "name": formatting.showable(group.name),
+            "name": formatting.printable(group.name),
             "url": group_url,
-            "path": shown_path(group.handler),
+            "path": path_html(group.handler),
             "badges": [
                 *([gettext("ordered by key")] if group.keyed else []),
                 *([gettext("routes to queues")] if group.routes else []),
@@ -195,24 +195,24 @@ class StreamsAdmin(KeyDecidingAdmin):
     def _group_buttons(self, request: HttpRequest, stream: StreamState, group: GroupState) -> Iterator[dict[str, Any]]:
         about = {"stream": stream.id, "group": group.name}
         switch = RESUME if group.paused else PAUSE
-        offered: list[KeyDecision] = [switch, *([REWIND] if group.begun and group.claimed else [])]
+        offered: list[ObjectAction] = [switch, *([REWIND] if group.begun and group.claimed else [])]
         if group.dead:
             offered += [REDRIVE_DEAD, DISCARD_DEAD]
         for action in offered:
             if self.may(request, action):
-                yield {"label": action.label, "url": self.decide_url(action, **about)}
+                yield {"label": action.label, "url": self.action_url(action, **about)}
 
     def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
         """Return the context for the table of these groups' failed entries, with the actions that the user may run."""
         names = {group.id: group.name for group in groups}
-        found = stats.exceptions(names, stats.MOST_LISTED + 1)
+        found = stats.exceptions(names, stats.MAX_LISTED + 1)
         consumers = {group.id: consumer_of(stream.name, group.name, group.handler) for group in groups}
         sensitive = {id for id, consumer in consumers.items() if consumer and consumer.sensitive}
         # If the consumer declares sensitive fields, mask the entry's whole key. The list does not load payloads, so it
         # cannot work out which part of the key is sensitive.
         shown = [
             replace(entry, key=MASK) if entry.key and entry.group in sensitive else entry
-            for entry in found[: stats.MOST_LISTED]
+            for entry in found[: stats.MAX_LISTED]
         ]
         decisions = [
             {"label": text, "url": self.url(action.name), "destroys": action is DISCARD}
@@ -226,25 +226,25 @@ class StreamsAdmin(KeyDecidingAdmin):
             "decisions": decisions,
         }
 
-    def _failed_row(self, stream: StreamState, entry: Failed, group: str) -> dict[str, Any]:
+    def _failed_row(self, stream: StreamState, entry: FailedEntrySummary, group: str) -> dict[str, Any]:
         kind, state = _state(entry)
         return {
             "id": str(entry.id),
             "position": formatting.number(entry.position),
             "url": self.url("entry", stream.id, entry.id),
-            "group": formatting.showable(group),
+            "group": formatting.printable(group),
             "kind": kind.value,
             "state": state,
             "when": _when(entry),
             "attempts": formatting.number(entry.attempts),
-            "error": last_line(entry.exception, entry.traceback),
+            "error": error_summary(entry.exception, entry.traceback),
             "key": "" if entry.key is None else formatting.shortened(entry.key, MAX_KEY_LENGTH),
         }
 
-    def _leases(self, stream: StreamState, groups: Sequence[GroupState], situation: Situation) -> dict[str, Any]:
+    def _leases(self, stream: StreamState, groups: Sequence[GroupState], situation: SystemSnapshot) -> dict[str, Any]:
         names = {group.id: group.name for group in groups}
-        found = stats.leases(names, stats.MOST_LISTED + 1)
-        shown = found[: stats.MOST_LISTED]
+        found = stats.leases(names, stats.MAX_LISTED + 1)
+        shown = found[: stats.MAX_LISTED]
         return {
             "rows": [_lease(lease, names[lease.group], situation) for lease in shown],
             "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
@@ -263,14 +263,14 @@ class StreamsAdmin(KeyDecidingAdmin):
             "rule": rule % {"age": age} if age else rule,
             "pins": [
                 {
-                    "group": formatting.showable(pin.group),
+                    "group": formatting.printable(pin.group),
                     "committed": formatting.number(pin.committed),
                     "entries": stream_labels.estimate(pin.entries) if pin.partitions else "",
                     "partitions": formatting.number(pin.partitions),
                 }
                 for pin in stats.pins(stream, parts)
             ],
-            "override_url": self.decide_url(OVERRIDE, stream=stream.id) if self.may(request, OVERRIDE) else "",
+            "override_url": self.action_url(OVERRIDE, stream=stream.id) if self.may(request, OVERRIDE) else "",
             "override": _("Keep unhandled entries")
             if stream.drops_unhandled
             else _("Drop unhandled entries on expiry"),
@@ -278,7 +278,7 @@ class StreamsAdmin(KeyDecidingAdmin):
 
     # --- a failed entry -----------------------------------------------------------------------------------
 
-    @within_bounds
+    @with_statement_timeout
     def entry_view(self, request: HttpRequest, object_id: str, entry: int) -> HttpResponse:
         """Show a failed entry with its payload and last error."""
         if not self.has_view_permission(request):
@@ -290,14 +290,14 @@ class StreamsAdmin(KeyDecidingAdmin):
         position = formatting.number(found.position)
         context = {
             "title": gettext("Entry %(position)s of group %(group)s")
-            % {"position": position, "group": formatting.showable(found.group)},
+            % {"position": position, "group": formatting.printable(found.group)},
             "crumb": gettext("Entry %(position)s") % {"position": position},
-            "stream_name": formatting.showable(stream.name),
+            "stream_name": formatting.printable(stream.name),
             "object_url": self.url("change", stream.id),
             "decisions": [
                 {
                     "label": action.label,
-                    "url": self.decide_url(action, stream=stream.id, entry=found.id),
+                    "url": self.action_url(action, stream=stream.id, entry=found.id),
                     "destroys": action is DISCARD,
                 }
                 for action in (REDRIVE, DISCARD)
@@ -307,10 +307,10 @@ class StreamsAdmin(KeyDecidingAdmin):
         }
         return self.page(request, "streams/entry.html", context)
 
-    def _entry(self, stream: StreamState, entry: FailedEntry) -> dict[str, Any]:
+    def _entry(self, stream: StreamState, entry: FailedEntryDetail) -> dict[str, Any]:
         """Return the context for a failed entry's page, with sensitive values masked in its key, payload and traceback."""
         consumer = consumer_of(stream.name, entry.group, entry.handler)
-        content = stats.content(stream.id, entry) if stream.has_log else Content(payload=None, appended_at=None)
+        content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
         kind, state = _state(entry)
         sensitive = consumer.sensitive if consumer else ()
         traceback = payloads.traceback(entry.traceback, content.payload, consumer)
@@ -318,19 +318,19 @@ class StreamsAdmin(KeyDecidingAdmin):
             "kind": kind.value,
             "state": state,
             "when": _when(entry),
-            "path": shown_path(entry.handler),
+            "path": path_html(entry.handler),
             "importable": consumer is not None,
             "position": formatting.number(entry.position),
             "attempts": formatting.number(entry.attempts),
             "key": None
             if entry.key is None
-            else formatting.showable(masked_entry_key(entry.key, content.payload, sensitive)),
-            "appended": formatting.moment(content.appended_at),
-            "since": formatting.moment(entry.created_at),
-            "failed_at": formatting.moment(entry.failed_at),
+            else formatting.printable(masked_entry_key(entry.key, content.payload, sensitive)),
+            "appended": formatting.timestamp(content.appended_at),
+            "since": formatting.timestamp(entry.created_at),
+            "failed_at": formatting.timestamp(entry.failed_at),
             "payload": None if content.payload is None else payloads.payload(content.payload, consumer),
-            "error": last_line(entry.exception, traceback),
-            "exception": formatting.showable(entry.exception),
+            "error": error_summary(entry.exception, traceback),
+            "exception": formatting.printable(entry.exception),
             "traceback": traceback,
         }
 
@@ -364,14 +364,14 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
     }
 
 
-def _state(entry: Failed | FailedEntry) -> tuple[Kind, Text]:
+def _state(entry: FailedEntrySummary | FailedEntryDetail) -> tuple[StatusKind, Text]:
     """Return the entry's status category and label."""
     if entry.status == "ready" and not entry.attempts and not entry.failed_at:
-        return Kind.WAITING, _("waiting") if entry.key is None else _("waiting for its key")
-    return ENTRY_LABELS.get(entry.status, (Kind.WAITING, entry.status))
+        return StatusKind.WAITING, _("waiting") if entry.key is None else _("waiting for its key")
+    return ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
 
 
-def _when(entry: Failed | FailedEntry) -> str:
+def _when(entry: FailedEntrySummary | FailedEntryDetail) -> str:
     """Return when the entry became a dead letter, when its lease expires, or when its retry is due."""
     match entry.status:
         case "dead":
@@ -384,12 +384,12 @@ def _when(entry: Failed | FailedEntry) -> str:
     return gettext("due %(time)s") % {"time": formatting.clock(entry.due_at)}
 
 
-def _lease(lease: LeaseState, group: str, situation: Situation) -> dict[str, Any]:
+def _lease(lease: LeaseState, group: str, situation: SystemSnapshot) -> dict[str, Any]:
     return {
         "range": gettext("after %(low)s up to %(high)s")
         % {"low": formatting.number(lease.low), "high": formatting.number(lease.high)},
-        "group": formatting.showable(group),
-        "worker": formatting.showable(situation.name_of(lease.worker)),
+        "group": formatting.printable(group),
+        "worker": formatting.printable(situation.name_of(lease.worker)),
         "claimed": formatting.clock(lease.claimed_at),
         "kind": "lost" if lease.lapsed else "running",
         "state": (gettext("expired %(time)s") if lease.lapsed else gettext("valid until %(time)s"))

@@ -13,7 +13,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.locks.actions import Log, Told
+from django_pgbus.admin.common.object_actions import AdminLog, UserMessage
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
@@ -72,7 +72,7 @@ class Rewind(GroupAction):
                 "title": gettext("Rewind group %(group)s of stream %(stream)s") % group.names,
                 "stream": group.stream.id,
                 "group": group.names["group"],
-                "given": formatting.showable(found.given),
+                "given": formatting.printable(found.given),
                 "error": found.error,
                 "claimed": formatting.number(group.state.claimed),
                 "most": group.state.claimed - 1,
@@ -99,7 +99,7 @@ class Rewind(GroupAction):
             "hidden": [("after", found.position)],
         }
 
-    def carry_out(self, found: RewindRequest, form: QueryDict, log: Log) -> Iterator[Told]:
+    def carry_out(self, found: RewindRequest, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Rewind the group and write the admin log entry in one transaction."""
         group, position = found.group, _parse_int(form.get("after", ""))
         if position is None or position != found.position:
@@ -120,7 +120,7 @@ class Rewind(GroupAction):
         try:
             done = retrying(transition)
         except (StreamDoesNotExist, ValueError) as error:
-            yield formatting.showable(str(error)), messages.ERROR
+            yield formatting.printable(str(error)), messages.ERROR
             return
         if not done:
             yield (

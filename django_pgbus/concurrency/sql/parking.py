@@ -5,7 +5,7 @@ from django_pgbus.postgres import Statement
 # For each concurrency key, read the waiting job that is next to get a slot, and the number of held slots, without
 # locking. Jobs of paused queues are ignored. `due_at` is NULL in all matching rows, and appears in ORDER BY only to
 # match the index.
-LOOK = Statement(
+FIND_PROMOTABLE = Statement(
     sql="""
     SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
            EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created
@@ -35,7 +35,7 @@ LOOK = Statement(
 )
 
 # List the distinct concurrency or uniqueness keys that jobs wait for, using a loose index scan.
-WAITED_FOR = Statement(
+AWAITED_KEYS = Statement(
     sql="""
     WITH RECURSIVE waited AS (
         (

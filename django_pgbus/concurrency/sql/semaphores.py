@@ -103,7 +103,7 @@ UNUSED = Statement(
     """
 )
 
-FORGET = Statement(
+DELETE_UNUSED = Statement(
     sql="""
     DELETE FROM pgbus_semaphores AS semaphore
     WHERE semaphore.key = ANY (%(keys)s::text[])

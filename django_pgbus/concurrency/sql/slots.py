@@ -90,7 +90,7 @@ FREE = Statement(
 
 # Delete slots whose lease is unchanged since the caller read it. The caller has already locked each job that had a lease.
 # If a worker started the job or a heartbeat arrived in the meantime, the lease differs and the slot is kept.
-FREE_SEEN = Statement(
+FREE_IF_UNCHANGED = Statement(
     sql="""
     WITH mine AS (
         SELECT slot.message_id
@@ -118,7 +118,7 @@ FREE_SEEN = Statement(
 
 # Find slots whose lease has expired, which suggests that the worker has died. No slot is returned during the first lease
 # period after PostgreSQL starts, so that workers have time to reconnect.
-SILENT = Statement(
+FIND_EXPIRED = Statement(
     sql="""
     SELECT slot.message_id, slot.leased_until::text AS leased_until
     FROM pgbus_semaphore_slots AS slot

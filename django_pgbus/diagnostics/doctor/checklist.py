@@ -26,7 +26,7 @@ from django_pgbus.diagnostics.doctor import (
 )
 from django_pgbus.diagnostics.doctor import streams as doctor_streams
 from django_pgbus.diagnostics.doctor.findings import Check, Finding, Findings, Grade
-from django_pgbus.postgres.own_connection import IMPATIENT, close, own_connection
+from django_pgbus.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
 
 STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # The timeout for each SQL statement that a check runs.
 
@@ -59,7 +59,7 @@ def examine() -> Findings:
     connection = own_connection("doctor")
     try:
         connection.connect()
-        IMPATIENT.hold(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
+        STATEMENT_TIMEOUT.hold(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
     except Exception as error:
         yield Finding(
             Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {_first_line(error)}", "Check DATABASES."

@@ -13,7 +13,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.diagnostics.doctor import catalog_sql as sql
 from django_pgbus.diagnostics.doctor import sql as doctor_sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
-from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_WAIT, Listener
+from django_pgbus.postgres.listen import CHANNEL, SELF_TEST_SECONDS, Listener
 from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.schedules.registry import registry
 
@@ -78,7 +78,7 @@ def connection_limits() -> Findings:
     limits = [limit for limit in every if limit[1] >= 0]
     cause, lowest_limit, _ = min(limits, key=lambda limit: limit[1])
     fullest, allowed, used = max(limits, key=lambda limit: limit[2] / max(limit[1], 1))
-    workers = doctor_sql.LIVING_WORKERS.rows()
+    workers = doctor_sql.LIVE_WORKERS.rows()
     scheduler = 1 if registry.declarations or schedule_stats.any_exists() else 0
     needed = sum(worker.capacity + EXTRA_CONNECTIONS_PER_WORKER + scheduler for worker in workers)
     short = needed > lowest_limit
@@ -110,7 +110,7 @@ def notifications() -> Findings:
     alias, listen = database(), get_settings().LISTEN_DATABASE or database()
     with closing(Listener()) as listener:
         listener.open()
-        can_listen, _ = listener.hears_itself()
+        can_listen, _ = listener.self_test()
         arrives, pooled = _arrives(listener) if can_listen else (False, False)
     pooler = ", through a pooler" if pooled else ""
     if arrives:
@@ -146,7 +146,7 @@ def _arrives(listener: Listener) -> tuple[bool, bool]:
         pooled = sender.connection.info.backend_pid != backend
     finally:
         sender.close()
-    deadline = time.monotonic() + SELF_TEST_WAIT
+    deadline = time.monotonic() + SELF_TEST_SECONDS
     while (left := deadline - time.monotonic()) > 0:
         if test in listener.wait(left):
             return True, pooled

@@ -84,7 +84,7 @@ BACKLOGS = Statement(
     """
 )
 
-LIVING_WORKERS = Statement(
+LIVE_WORKERS = Statement(
     sql="""
     SELECT name, version, queues, streams, capacity, listening
     FROM pgbus_workers

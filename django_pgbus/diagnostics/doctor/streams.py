@@ -11,7 +11,7 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.streams import groups, logs, logs_sql, partitions, stats
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import consumers
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, StreamState, Writer
+from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.discovery import autodiscover
 
@@ -29,7 +29,7 @@ def check() -> Iterator[Finding]:
     found = [
         *_logs(known),
         *_partitions(),
-        *_refused(known),
+        *_halted_groups(known),
         *_groups(known),
         *_never_followed(known),
         *_never_declared(),
@@ -67,8 +67,10 @@ def _logs(known: list[StreamState]) -> Iterator[Finding]:
 
 
 def _partitions() -> Iterator[Finding]:
-    for row in logs_sql.AHEAD.rows():
-        needed = range((row.head + 1) // row.partition_size, row.head // row.partition_size + partitions.AHEAD + 1)
+    for row in logs_sql.PARTITION_HEADROOM.rows():
+        needed = range(
+            (row.head + 1) // row.partition_size, row.head // row.partition_size + partitions.SPARE_PARTITIONS + 1
+        )
         missing = sorted(set(needed) - set(row.numbers))
         if missing:
             yield Finding(
@@ -82,11 +84,11 @@ def _partitions() -> Iterator[Finding]:
             )
 
 
-def _refused(known: list[StreamState]) -> Iterator[Finding]:
+def _halted_groups(known: list[StreamState]) -> Iterator[Finding]:
     names = {group.id: f"{stream.name}/{group.name}" for stream in known for group in stream.groups if group.begun}
     system = str(streams_sql.SESSION.row().system)
     for row in groups.probe(list(names), system):
-        if reason := groups.why_refused(names[row.id], row):
+        if reason := groups.halt_reason(names[row.id], row):
             problem, _, remedy = reason.partition(". ")
             yield Finding(Grade.FAIL, "streams", f"{names[row.id]} is halted: {problem}", remedy, names[row.id])
 
@@ -172,7 +174,7 @@ def _never_declared() -> Iterator[Finding]:
 
 
 def _followed() -> set[str]:
-    return {name for worker in sql.LIVING_WORKERS.rows() for name in _followed_by(worker)}
+    return {name for worker in sql.LIVE_WORKERS.rows() for name in _followed_by(worker)}
 
 
 def _followed_by(worker: Any) -> list[str]:
@@ -182,8 +184,8 @@ def _followed_by(worker: Any) -> list[str]:
 def _late(name: str, group: GroupState) -> Iterator[Finding]:
     """Report a consumer group that waits for an old open transaction, or whose oldest entry has waited too long."""
     hold = next(iter(group.holds), None)
-    writer = hold.writer if isinstance(hold, HeldByHole) and not hold.proven else None
-    if isinstance(hold, HeldByHole) and writer is not None and (writer.seconds or 0.0) > MAX_WRITER_AGE_SECONDS:
+    writer = hold.writer if isinstance(hold, HeldByGap) and not hold.proven else None
+    if isinstance(hold, HeldByGap) and writer is not None and (writer.seconds or 0.0) > MAX_WRITER_AGE_SECONDS:
         yield Finding(
             Grade.WARN,
             "streams",
@@ -220,12 +222,12 @@ def _held_by(hold: Hold) -> str:
             return f"entries {low + 1:,} to {high:,} are being handled by worker {worker}"
         case HeldByEntry(position=position, attempts=attempts):
             return f"the entry at {position:,} has failed {attempts} times and will be retried"
-        case HeldByHole(position=position, proven=False, writer=Writer() as writer):
+        case HeldByGap(position=position, proven=False, writer=Writer() as writer):
             return (
                 f"position {position:,} is missing, and the oldest transaction that may have it is "
                 f"{_describe_writer(writer)}"
             )
-        case HeldByHole(position=position):
+        case HeldByGap(position=position):
             return f"position {position:,} is missing"
     raise AssertionError("unreachable")
 
@@ -265,13 +267,13 @@ def repair_cursor(name: str, *, force: bool = False) -> str:
         found = groups.find(stream, group)
     except StreamDoesNotExist as error:
         raise CannotRepair(str(error)) from error
-    reason = _why_refused(name, found.id)
+    reason = _halt_reason(name, found.id)
     if reason is None:
         return f"{name} is not halted: there is nothing to repair."
     if not force:
         _require_no_workers(name, found.id)
     claimed, committed = groups.repair(stream, group)
-    still = _why_refused(name, found.id)
+    still = _halt_reason(name, found.id)
     return (
         f"Repaired the cursor of {name}. The group continues after position {claimed:,}. Entries up to "
         f"{committed:,} still count as handled.{f' The group is still halted: {still}' if still else ''}"
@@ -283,14 +285,14 @@ def _require_no_workers(name: str, group: int) -> None:
         "Stop the worker first, because its cached state could make it skip entries. If it has already exited, "
         "wait for its lease to expire or use --force."
     )
-    if followers := [worker.name for worker in sql.LIVING_WORKERS.rows() if name in _followed_by(worker)]:
+    if followers := [worker.name for worker in sql.LIVE_WORKERS.rows() if name in _followed_by(worker)]:
         raise CannotRepair(f"{name} is being consumed by {', '.join(followers)}. {stop}")
     if held := sql.HELD_RANGES.rows(group=group):
         raise CannotRepair(f"The worker {held[0].worker} holds an unexpired lease on a range of {name}. {stop}")
 
 
-def _why_refused(name: str, group: int) -> str | None:
+def _halt_reason(name: str, group: int) -> str | None:
     rows = groups.probe([group], str(streams_sql.SESSION.row().system))
     if not rows:
         raise CannotRepair(f"{name} has no cursor. A worker creates it at startup.")
-    return groups.why_refused(name, rows[0])
+    return groups.halt_reason(name, rows[0])

@@ -7,11 +7,10 @@ from typing import Any, Final
 from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
-OLD: Final = 300.0  # Warn about transactions and snapshots older than this many seconds.
-MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = (
-    1_000_000  # If a snapshot's age is unknown, warn when it is more than this many transactions old.
-)
-MANY_DEAD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
+MAX_TRANSACTION_AGE_SECONDS: Final = 300.0  # Warn about transactions and snapshots older than this many seconds.
+# If a snapshot's age is unknown, warn when it is more than this many transactions old.
+MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = 1_000_000
+DEAD_ROWS_THRESHOLD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
 # The expected fillfactor of the tables that keep free space on each page for updated row versions.
 # A test compares the values with the migrations.
 FILLFACTORS: Final = {"pgbus_messages": 45, "pgbus_stream_cursors": 20, "pgbus_stream_leases": 50}
@@ -44,7 +43,7 @@ def _table(row: Any) -> Findings:
             f"ALTER TABLE {row.name} RESET (autovacuum_enabled, toast.autovacuum_enabled);",
             row.name,
         )
-    if row.dead > max(MANY_DEAD, row.live):
+    if row.dead > max(DEAD_ROWS_THRESHOLD, row.live):
         last = (
             f"last vacuumed {row.since:,.0f} s ago"
             if row.since is not None
@@ -80,7 +79,7 @@ def transactions() -> Findings:
     unknown = (
         f"; the age of {hidden} transaction(s) of other roles is hidden (GRANT pg_read_all_stats)" if hidden else ""
     )
-    if oldest is not None and oldest.seconds > OLD:
+    if oldest is not None and oldest.seconds > MAX_TRANSACTION_AGE_SECONDS:
         yield Finding(
             Grade.WARN,
             "transactions",
@@ -108,7 +107,9 @@ def transactions() -> Findings:
 def _is_long(row: Any) -> bool:
     """Return whether a snapshot is too old: in seconds if its start is known, otherwise in transactions."""
     has_no_age = row.seconds is None or row.kind in {"replication slot", "standby"}
-    is_long: bool = row.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS if has_no_age else row.seconds > OLD
+    is_long: bool = (
+        row.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS if has_no_age else row.seconds > MAX_TRANSACTION_AGE_SECONDS
+    )
     return is_long
 
 

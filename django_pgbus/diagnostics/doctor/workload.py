@@ -11,10 +11,11 @@ from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.events import subscriptions
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
-from django_pgbus.worker.config import Capsule, parse_queues
+from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 
 MAX_BACKLOG_COUNT: Final = 10_000
-TASK_ROWS: Final = 10_000  # How many of each job table's oldest rows are checked for tasks that cannot be imported.
+# How many of each job table's oldest rows are checked for tasks that cannot be imported.
+TASK_SAMPLE_ROWS: Final = 10_000
 MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
 
 
@@ -23,7 +24,7 @@ MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
 
 def workers() -> Findings:
     """Check that all running workers receive notifications and run the same version of pgbus as this process."""
-    running = sql.LIVING_WORKERS.rows()
+    running = sql.LIVE_WORKERS.rows()
     polling_only = [worker.name for worker in running if worker.listening is False]
     if polling_only:
         yield Finding(
@@ -56,10 +57,10 @@ def workers() -> Findings:
 def queues() -> Findings:
     """Check that every queue with jobs has a worker, and point out queue names that look like typos."""
     backlogs = sql.BACKLOGS.rows(counted=MAX_BACKLOG_COUNT)
-    running = sql.LIVING_WORKERS.rows()
-    capsules = [capsule for worker in running for capsule in _capsules(worker.queues)]
-    known = {name for capsule in capsules for name in capsule.names}
-    known |= {row.queue for row in backlogs if _served(row.queue, capsules)}
+    running = sql.LIVE_WORKERS.rows()
+    queue_groups = [capsule for worker in running for capsule in _queue_groups(worker.queues)]
+    known = {name for capsule in queue_groups for name in capsule.names}
+    known |= {row.queue for row in backlogs if _served(row.queue, queue_groups)}
     served = 0
     for row in backlogs:
         jobs = f"{row.jobs:,}{'+' if row.jobs == MAX_BACKLOG_COUNT else ''} job(s)"
@@ -71,7 +72,7 @@ def queues() -> Findings:
                 "Resume it on the Queues page of the admin.",
                 row.queue,
             )
-        elif _served(row.queue, capsules):
+        elif _served(row.queue, queue_groups):
             served += 1
         elif near := sorted(name for name in known if looks_like(row.queue, name)):
             yield Finding(
@@ -94,11 +95,11 @@ def queues() -> Findings:
         yield Finding(Grade.OK, "queues", f"{len(running)} running worker(s), serving {served} queue(s) with jobs")
 
 
-def _served(queue: str, capsules: Iterable[Capsule]) -> bool:
-    return any(capsule.serves(queue) for capsule in capsules)
+def _served(queue: str, queue_groups: Iterable[QueueGroupSpec]) -> bool:
+    return any(capsule.serves(queue) for capsule in queue_groups)
 
 
-def _capsules(text: str) -> tuple[Capsule, ...]:
+def _queue_groups(text: str) -> tuple[QueueGroupSpec, ...]:
     try:
         return parse_queues(text, threads=1)
     except ValueError:
@@ -125,7 +126,7 @@ def _without_digits(name: str) -> str:
 
 def tasks() -> Findings:
     """Check that this process can import the task or handler of each waiting job."""
-    rows = sql.TASKS.rows(rows=TASK_ROWS)
+    rows = sql.TASKS.rows(rows=TASK_SAMPLE_ROWS)
     unknown: dict[str, BaseException] = {}
     waiting: defaultdict[str, int] = defaultdict(int)
     for row in rows:
@@ -157,7 +158,7 @@ def tasks() -> Findings:
 
 
 def _bounded(jobs: int) -> str:
-    return " or more" if jobs >= TASK_ROWS else ""
+    return " or more" if jobs >= TASK_SAMPLE_ROWS else ""
 
 
 def events() -> Findings:

@@ -10,7 +10,7 @@ from django.db import DEFAULT_DB_ALIAS
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.beat import plan, report
 from django_pgbus.schedules.beat.config import read_config
-from django_pgbus.schedules.beat.entries import Entry, SourceError, settings_timezone
+from django_pgbus.schedules.beat.entries import BeatEntry, SourceError, settings_timezone
 from django_pgbus.schedules.beat.tables import read_tables
 from django_pgbus.schedules.timing import parse_timing
 
@@ -69,7 +69,7 @@ class Command(BaseCommand):
         self.stdout.write("\n".join(lines))
 
 
-def _read(path: str | None, alias: str | None, timezone: str | None) -> list[Entry]:
+def _read(path: str | None, alias: str | None, timezone: str | None) -> list[BeatEntry]:
     if timezone is not None:
         # Validate the time zone here, so that an unknown one is reported only once.
         parse_timing("@daily", timezone=timezone)

@@ -8,7 +8,7 @@ from typing import Final
 from django.utils.timezone import is_aware, make_aware
 
 from django_pgbus.diagnostics.health import age as age
-from django_pgbus.diagnostics.health import many as many
+from django_pgbus.diagnostics.health import count_with_noun as count_with_noun
 
 MAX_TEXT_CHARACTERS: Final = 4_000
 MAX_NAME_CHARACTERS: Final = 300
@@ -28,17 +28,17 @@ def known_utc(at: datetime) -> datetime:
     return (at if is_aware(at) else make_aware(at)).astimezone(UTC)
 
 
-def told(at: datetime) -> str:
+def format_timestamp(at: datetime) -> str:
     """Format a timestamp in UTC, to the second, for use in a sentence."""
     return f"{known_utc(at):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def name(text: str) -> str:
     """Return a name or key, truncated if it is unreasonably long."""
-    return text_of(text, MAX_NAME_CHARACTERS)
+    return safe_text(text, MAX_NAME_CHARACTERS)
 
 
-def text_of(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
+def safe_text(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
     """Return `text` as a string that is valid UTF-8, truncated with a notice if it exceeds `most` characters."""
     if len(text) > most:
         text = f"{text[:most]}… (truncated; {len(text):,} characters in total)"

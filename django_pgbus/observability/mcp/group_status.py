@@ -6,14 +6,14 @@ from typing import Final
 
 from django_pgbus.diagnostics.group_status import Blocker, GroupStatus, blockers, status_of
 from django_pgbus.diagnostics.group_status import is_followed as is_followed
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability.mcp import formatting
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByHole, HeldByLease, Hold, Refusal
+from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease, Hold
 
-REFUSALS: Final[dict[Refusal, str]] = {
-    Refusal.FENCE: "The cursor was written by a version with a different rule for which positions are final.",
-    Refusal.EPOCH: "The cursor belongs to a different log. The database was restored elsewhere, or the log was reset.",
-    Refusal.HEAD: "The cursor is past the end of the log. Entries were lost, possibly because a backup was restored.",
+HALT_REASON_TEXTS: Final[dict[HaltReason, str]] = {
+    HaltReason.FENCE: "The cursor was written by a version with a different rule for which positions are final.",
+    HaltReason.EPOCH: "The cursor belongs to a different log. The database was restored elsewhere, or the log was reset.",
+    HaltReason.HEAD: "The cursor is past the end of the log. Entries were lost, possibly because a backup was restored.",
 }
 
 STATUS_LABELS: Final[dict[GroupStatus, str]] = {
@@ -57,7 +57,7 @@ def standing(group: GroupState, *, followed: bool) -> str:
     return STATUS_LABELS[status_of(group, followed=followed)]
 
 
-def holds(group: GroupState, situation: Situation) -> list[str]:
+def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
 
@@ -65,14 +65,14 @@ def holds(group: GroupState, situation: Situation) -> list[str]:
     """
     if group.refusal is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
-        return [f"{REFUSALS[group.refusal]} {advice}"]
+        return [f"{HALT_REASON_TEXTS[group.refusal]} {advice}"]
     return [
-        formatting.text_of(BLOCKER_TEXTS[blocker].format_map(_blocker_params(hold, situation)))
+        formatting.safe_text(BLOCKER_TEXTS[blocker].format_map(_blocker_params(hold, situation)))
         for blocker, hold in blockers(group)
     ]
 
 
-def _blocker_params(hold: Hold, situation: Situation) -> dict[str, object]:
+def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, object]:
     """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
     match hold:
         case HeldByLease():
@@ -80,12 +80,12 @@ def _blocker_params(hold: Hold, situation: Situation) -> dict[str, object]:
                 "low": hold.low,
                 "high": hold.high,
                 "worker": situation.name_of(hold.worker),
-                "time": formatting.told(hold.claimed_at),
-                "until": formatting.told(hold.until),
+                "time": formatting.format_timestamp(hold.claimed_at),
+                "until": formatting.format_timestamp(hold.until),
             }
         case HeldByEntry():
-            return {"position": hold.position, "time": formatting.told(hold.due_at)}
-        case HeldByHole():
+            return {"position": hold.position, "time": formatting.format_timestamp(hold.due_at)}
+        case HeldByGap():
             if (writer := hold.writer) is None:
                 return {"position": hold.position}
             who = writer.application or writer.person

@@ -8,7 +8,7 @@ from uuid import UUID
 from pydantic import AfterValidator, Field
 
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.postgres.keys import why_unusable
+from django_pgbus.postgres.keys import key_problem
 from django_pgbus.tasks.results import parsed_id
 
 MAX_ROWS: Final = 100
@@ -17,7 +17,7 @@ MAX_INPUT_CHARACTERS: Final = 1_000
 
 def _storable(text: str) -> str:
     """Reject a string that PostgreSQL cannot store. It could match nothing, and querying for it would raise an error."""
-    if text and (problem := why_unusable(text)):
+    if text and (problem := key_problem(text)):
         raise ValueError(f"the string {problem}")
     return text
 

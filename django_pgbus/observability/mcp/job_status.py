@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability.mcp import formatting
 
 FINISHED_REASONS: Final = {
@@ -27,18 +27,18 @@ class StatusDescription(NamedTuple):
     command: str = ""
 
 
-def describe_status(job: Any, situation: Situation) -> StatusDescription:
+def describe_status(job: Any, situation: SystemSnapshot) -> StatusDescription:
     """Return the status of a job in any state."""
-    found = job_status.standing(job, situation)
+    found = job_status.describe_job(job, situation)
     if job.state == "dead":
         reason = DEAD_LETTER_REASONS.get(job.reason, formatting.name(job.reason))
     elif job.state in FINISHED_REASONS:
-        reason = _noted(job)
+        reason = _discard_note(job)
     else:
-        reason = formatting.text_of(str(found.reason))
-    return StatusDescription(str(found.state), reason, formatting.text_of(found.command))
+        reason = formatting.safe_text(str(found.reason))
+    return StatusDescription(str(found.state), reason, formatting.safe_text(found.command))
 
 
-def _noted(job: Any) -> str:
+def _discard_note(job: Any) -> str:
     note = formatting.name(job.reason) if job.state == "discarded" else ""
     return f"{FINISHED_REASONS.get(job.state, '')} {note}".strip()

@@ -136,8 +136,8 @@ def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | No
         return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
     scrub = Scrubber(secrets_of(task, args, kwargs))
     return JobContent(
-        payload=formatting.text_of(_json({"args": shown[0], "kwargs": shown[1]})),
-        result=None if result is None else formatting.text_of(_scrubbed_json(result, scrub)),
+        payload=formatting.safe_text(_json({"args": shown[0], "kwargs": shown[1]})),
+        result=None if result is None else formatting.safe_text(_scrubbed_json(result, scrub)),
         attempts=_attempts(errors, scrub),
     )
 
@@ -148,13 +148,13 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> JobConten
         return _hidden(None, errors)
     hidden = handler.policy.sensitive
     try:
-        body, headers = running.opened(payload)
+        body, headers = running.decode_event(payload)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
         secrets = secrets_in(body, hidden) + secrets_in(dict(headers), hidden)
     except UNREADABLE:
         return _hidden(None, errors) if hidden else _as_stored(payload, None, errors)
     return JobContent(
-        payload=formatting.text_of(_json(shown)),
+        payload=formatting.safe_text(_json(shown)),
         result=None,
         attempts=_attempts(errors, Scrubber(secrets)),
     )
@@ -163,11 +163,11 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> JobConten
 def published(payload: str, hidden: tuple[str, ...]) -> str:
     """Return an event's payload and headers as JSON, with the values of the `hidden` keys masked."""
     try:
-        body, headers = running.opened(payload)
+        body, headers = running.decode_event(payload)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
     except UNREADABLE:
-        return MASK if hidden else formatting.text_of(payload)
-    return formatting.text_of(_json(shown))
+        return MASK if hidden else formatting.safe_text(payload)
+    return formatting.safe_text(_json(shown))
 
 
 def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> JobContent:
@@ -180,7 +180,7 @@ def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> JobCon
         return _hidden(None, errors) if consumer.sensitive else _as_stored(payload, None, errors)
     secrets = secrets_in(document, consumer.sensitive)
     return JobContent(
-        payload=formatting.text_of(_json(masked_keys(document, consumer.sensitive))),
+        payload=formatting.safe_text(_json(masked_keys(document, consumer.sensitive))),
         result=None,
         attempts=_attempts(errors, Scrubber(secrets)),
     )
@@ -191,15 +191,17 @@ def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) 
     if consumer is None:
         return MASK, MASK if traceback else ""
     if payload is None:
-        return "", MASK if consumer.sensitive and traceback else formatting.text_of(traceback)
+        return "", MASK if consumer.sensitive and traceback else formatting.safe_text(traceback)
     try:
         body = json.loads(payload)
         shown = _json(masked_keys(body, consumer.sensitive))
-        return formatting.text_of(shown), formatting.text_of(without(traceback, secrets_in(body, consumer.sensitive)))
+        return formatting.safe_text(shown), formatting.safe_text(
+            without(traceback, secrets_in(body, consumer.sensitive))
+        )
     except UNREADABLE:
         if consumer.sensitive:
             return MASK, MASK if traceback else ""
-        return formatting.text_of(payload), formatting.text_of(traceback)
+        return formatting.safe_text(payload), formatting.safe_text(traceback)
 
 
 def redacted(payload: str, result: str | None, errors: Any) -> JobContent:
@@ -219,8 +221,8 @@ def _hidden(result: str | None, errors: Any) -> JobContent:
 def _as_stored(payload: str, result: str | None, errors: Any) -> JobContent:
     """Return an undecodable payload unchanged. Use this only if the job's code declares nothing as sensitive."""
     return JobContent(
-        payload=formatting.text_of(payload),
-        result=None if result is None else formatting.text_of(_pretty(result)),
+        payload=formatting.safe_text(payload),
+        result=None if result is None else formatting.safe_text(_pretty(result)),
         attempts=_attempts(errors, lambda text: text),
     )
 
@@ -240,7 +242,7 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> AttemptInfo:
     return AttemptInfo(
         number=number if isinstance(number, int) and not isinstance(number, bool) else None,
         exception=exception_class(entry.get("exception")),
-        traceback=formatting.text_of(scrub(traceback)) if traceback else "",
+        traceback=formatting.safe_text(scrub(traceback)) if traceback else "",
         worker=formatting.name(str(entry.get("worker") or "")),
         started_at=_parse_timestamp(entry.get("started_at")),
         failed_at=_parse_timestamp(entry.get("failed_at")),

@@ -44,11 +44,13 @@ CANCELED: Final = "57014"
 # Elsewhere in pgbus it means that the server has become a standby.
 READ_ONLY: Final = "25006"
 # The SQLSTATEs for an undefined table and an undefined column, which suggest that migrations have not been applied.
-MISSING: Final = {"42P01", "42703"}
-READS: Final = ToolAnnotations(read_only_hint=True, idempotent_hint=True, destructive_hint=False, open_world_hint=False)
+MISSING_SCHEMA_SQLSTATES: Final = {"42P01", "42703"}
+READ_ONLY_ANNOTATIONS: Final = ToolAnnotations(
+    read_only_hint=True, idempotent_hint=True, destructive_hint=False, open_world_hint=False
+)
 
 
-turns = BoundedSemaphore(MAX_CONCURRENT_CALLS)
+call_slots = BoundedSemaphore(MAX_CONCURRENT_CALLS)
 
 
 @cache
@@ -56,7 +58,7 @@ def build() -> Server[Any]:
     """Return the MCP server. It keeps no state about clients, so one instance is shared."""
 
     async def offer(context: Any, params: Any) -> ListToolsResult:
-        return ListToolsResult(tools=[_offered(tool) for tool in TOOLS.values()])
+        return ListToolsResult(tools=[_listing(tool) for tool in TOOLS.values()])
 
     async def call(context: Any, params: CallToolRequestParams) -> CallToolResult:
         return await anyio.to_thread.run_sync(partial(answer, params.name, params.arguments))
@@ -71,7 +73,7 @@ def answer(name: str, given: dict[str, Any] | None) -> CallToolResult:
         return _refused(f"There is no such tool. Available tools: {', '.join(TOOLS)}.")
     try:
         arguments = tool.arguments(given or {})
-        with _turn(), reading():
+        with _call_slot(), reading():
             result = tool.call(arguments)
     except Refused as refusal:
         return _refused(str(refusal))
@@ -86,13 +88,13 @@ def answer(name: str, given: dict[str, Any] | None) -> CallToolResult:
 
 
 @contextmanager
-def _turn() -> Iterator[None]:
-    if not turns.acquire(timeout=CALL_WAIT_SECONDS):
+def _call_slot() -> Iterator[None]:
+    if not call_slots.acquire(timeout=CALL_WAIT_SECONDS):
         raise Refused("Too many concurrent requests. Try again in a moment.")
     try:
         yield
     finally:
-        turns.release()
+        call_slots.release()
 
 
 def _describe_database_error(tool: Tool, error: DatabaseError) -> str:
@@ -104,7 +106,7 @@ def _describe_database_error(tool: Tool, error: DatabaseError) -> str:
         )
     if sqlstate(error) != READ_ONLY and is_connection_loss(error):
         return "The database cannot be reached."
-    if sqlstate(error) in MISSING:
+    if sqlstate(error) in MISSING_SCHEMA_SQLSTATES:
         return "The pgbus tables are missing or out of date. Run `manage.py migrate`."
     _log(tool, error)
     return f"The database query failed with {type(error).__name__}. See the server log for details."
@@ -119,11 +121,11 @@ def _refused(text: str) -> CallToolResult:
     return CallToolResult(content=[TextContent(type="text", text=text)], is_error=True)
 
 
-def _offered(tool: Tool) -> ToolListing:
+def _listing(tool: Tool) -> ToolListing:
     return ToolListing(
         name=tool.name,
         description=tool.description,
         input_schema=tool.input_schema,
         output_schema=tool.output_schema,
-        annotations=READS,
+        annotations=READ_ONLY_ANNOTATIONS,
     )

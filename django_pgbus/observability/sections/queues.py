@@ -46,7 +46,7 @@ OLDEST_DUE: Final = Metric(
 )
 PAUSED: Final = Metric("pgbus_queue_paused", "1 if the queue is paused, otherwise 0.", QUEUE)
 
-NONE: Final = Delays(due=Count(0), retrying=Count(0))
+NO_DELAYS: Final = Delays(due=Count(0), retrying=Count(0))
 
 
 def read(readings: Readings) -> None:
@@ -54,7 +54,7 @@ def read(readings: Readings) -> None:
     listed = stats.queues()
     delays = stats.delays()
     for queue in readings.first(listed):
-        of_queue = delays.get(queue.name, NONE)
+        of_queue = delays.get(queue.name, NO_DELAYS)
         readings.set(DEPTH, queue.ready + queue.running + queue.delayed, queue.name)
         readings.set(READY, queue.ready, queue.name)
         readings.set(RUNNING, queue.running, queue.name)

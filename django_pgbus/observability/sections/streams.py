@@ -53,8 +53,8 @@ REFUSING: Final = Metric(
 
 def read(readings: Readings) -> None:
     """Read the metrics of a limited number of streams and consumer groups, in name order, and count those omitted."""
-    found = stats.overview(stats.MOST_STREAMS + 1)
-    shown, others = found[: stats.MOST_STREAMS], found[stats.MOST_STREAMS :]
+    found = stats.overview(stats.MAX_STREAMS + 1)
+    shown, others = found[: stats.MAX_STREAMS], found[stats.MAX_STREAMS :]
     readings.left_out += len(others) + sum(stream.more_groups for stream in shown)
     for stream in shown:
         _stream(readings, stream)

@@ -12,7 +12,7 @@ HELD: Final = Metric("pgbus_uniqueness_keys_held", "Uniqueness keys that are hel
 
 def read(readings: Readings) -> None:
     """Read how many uniqueness keys are currently held by jobs or batches."""
-    readings.set(HELD, stats.total(stats.REACH))
+    readings.set(HELD, stats.total(stats.QUICK_COUNT_LIMIT))
 
 
 SECTION: Final = Section(name="uniqueness", title="Uniqueness", metrics=(HELD,), read=read)

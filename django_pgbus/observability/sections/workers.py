@@ -48,12 +48,12 @@ def read(readings: Readings) -> None:
     readings.set(SUPERSEDED, sum(worker.superseded for worker in living))
     readings.set(SILENCE, max((worker.silent_for for worker in living), default=0.0))
     readings.set(DISPATCHER, any(worker.dispatcher for worker in living))
-    alike = _alike(workers)
+    alike = _grouped_by_queues(workers)
     for queue in readings.first(queue_stats.names()):
         readings.set(SERVING, sum(number for one, number in alike if one.serves(queue)), queue)
 
 
-def _alike(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:
+def _grouped_by_queues(workers: list[WorkerStats]) -> list[tuple[WorkerStats, int]]:
     """
     Group the active workers by their `--queues` value, and return (one worker, group size) for each group.
 

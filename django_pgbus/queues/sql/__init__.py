@@ -25,9 +25,9 @@ survives that). Any role may read both.
 from django_pgbus.queues.sql.claiming import CLAIM, LEASE_STATES, LEASES, LOCK_LEASED, LOCK_UNLESS_LOCKED, POLL, RENEW
 from django_pgbus.queues.sql.enqueueing import MOVE_DUE, RUN_NOW, SEND, SEND_LATER, SEND_MANY
 from django_pgbus.queues.sql.maintenance import (
+    DELETE_UNUSED_LEVELS,
     FIND_DELAYED_QUEUES,
     FIND_LEVELS,
-    FORGET_LEVELS,
     NOTIFY,
     NOTIFY_ONE,
     PURGE_ARCHIVE,
@@ -54,13 +54,13 @@ __all__ = [
     "CLAIM",
     "DEAD_LETTER",
     "DELETE_DEAD",
+    "DELETE_UNUSED_LEVELS",
     "DISCARD_DEAD",
     "DISCARD_DELAYED",
     "DISCARD_MARKED",
     "DISCARD_READY",
     "FIND_DELAYED_QUEUES",
     "FIND_LEVELS",
-    "FORGET_LEVELS",
     "HELD_BY",
     "LEASES",
     "LEASE_STATES",

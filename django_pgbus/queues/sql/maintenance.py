@@ -70,7 +70,7 @@ FIND_DELAYED_QUEUES = Statement(
     """
 )
 
-FORGET_LEVELS = Statement(
+DELETE_UNUSED_LEVELS = Statement(
     sql="""
     DELETE FROM pgbus_levels AS level
     USING (

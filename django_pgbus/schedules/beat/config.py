@@ -10,12 +10,12 @@ from django.conf import settings
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.beat import crontabs
-from django_pgbus.schedules.beat.entries import SOLAR, Entry, SourceError, UntranslatableError, settings_timezone
+from django_pgbus.schedules.beat.entries import SOLAR, BeatEntry, SourceError, UntranslatableError, settings_timezone
 from django_pgbus.schedules.timing import Timing, parse_timing
 from django_pgbus.tasks.lookup import imported
 
 
-def read_config(path: str, timezone: str | None) -> list[Entry]:
+def read_config(path: str, timezone: str | None) -> list[BeatEntry]:
     """Return the entries of the dict at a dotted path, or of CELERY_BEAT_SCHEDULE for "settings". Raises SourceError."""
     if path == "settings":
         found = getattr(settings, "CELERY_BEAT_SCHEDULE", None) or getattr(settings, "CELERYBEAT_SCHEDULE", None)
@@ -52,10 +52,12 @@ def _timezone_beside(path: str) -> Any:
     return "UTC"
 
 
-def _entry(name: str, fields: Any, timezone: Any) -> Entry:
+def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
     if not isinstance(fields, Mapping) or not isinstance(fields.get("task"), str) or "schedule" not in fields:
-        return Entry(name=name, task="", problem="Expected a dict with a task name and a schedule. Correct the entry.")
-    entry = Entry(name=name, task=fields["task"], args=fields.get("args") or (), kwargs=fields.get("kwargs") or {})
+        return BeatEntry(
+            name=name, task="", problem="Expected a dict with a task name and a schedule. Correct the entry."
+        )
+    entry = BeatEntry(name=name, task=fields["task"], args=fields.get("args") or (), kwargs=fields.get("kwargs") or {})
     try:
         entry.read_options(fields.get("options") or {})
         entry.timing = _timing(fields["schedule"], timezone)

@@ -31,7 +31,7 @@ class UntranslatableError(Exception):
 
 
 @dataclass(slots=True, kw_only=True)
-class Entry:
+class BeatEntry:
     """One periodic task. It has either a `timing` or a `problem`. `notes` lists what will differ from Celery."""
 
     name: str

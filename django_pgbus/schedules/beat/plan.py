@@ -11,7 +11,7 @@ from django.db import transaction
 from django_pgbus.conf import database
 from django_pgbus.exceptions import PgbusError
 from django_pgbus.schedules import registry, store
-from django_pgbus.schedules.beat.entries import Entry, UntranslatableError
+from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import backend_of
 from django_pgbus.schedules.operations import pause_schedule, schedule
@@ -27,13 +27,13 @@ BACKEND_CLEANUP: Final = "celery.backend_cleanup"
 class Step:
     """What happens to one entry. "skip" and "refuse" have a `reason`; the other actions have a `definition`."""
 
-    entry: Entry
+    entry: BeatEntry
     action: Action
     definition: Definition | None = None
     reason: str = ""
 
 
-def translate(entries: Sequence[Entry], task_paths: Mapping[str, str]) -> list[Step]:
+def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str]) -> list[Step]:
     """Return a step for each entry, as if no schedule were stored. `task_paths` maps Celery's names to paths. No SQL."""
     registry.autodiscover()
     in_code = registry.registry.definitions()
@@ -69,7 +69,7 @@ def apply(steps: Sequence[Step]) -> None:
                 pause_schedule(definition.name, by="pgbus_import_beat")
 
 
-def _step(entry: Entry, task_paths: Mapping[str, str], in_code: Sequence[Definition]) -> Step:
+def _step(entry: BeatEntry, task_paths: Mapping[str, str], in_code: Sequence[Definition]) -> Step:
     if entry.task == BACKEND_CLEANUP:
         return Step(entry=entry, action="skip", reason="It purges Celery's results. Workers purge their own archive.")
     if entry.timing is None:
@@ -103,7 +103,7 @@ def _runs_the_same(one: Definition, other: Definition) -> bool:
     return key(one) == key(other)
 
 
-def _task(entry: Entry, path: str) -> AnyTask:
+def _task(entry: BeatEntry, path: str) -> AnyTask:
     advice = f"pass --map {entry.task}=PATH with the path of the task that replaces it."
     try:
         found = imported(path, "task")
@@ -131,5 +131,5 @@ def _compared(step: Step, stored: store.StoredSchedule | None) -> Step:
     return replace(step, definition=new, action="leave" if new == old and stored.declared_by is None else "update")
 
 
-def _name_in_code(entry: Entry) -> Step:
+def _name_in_code(entry: BeatEntry) -> Step:
     return Step(entry=entry, action="refuse", reason="@recurring declares a schedule of this name. Rename one of them.")

@@ -12,7 +12,7 @@ from django.utils.timezone import make_aware
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.beat import crontabs
-from django_pgbus.schedules.beat.entries import SOLAR, Entry, SourceError, UntranslatableError
+from django_pgbus.schedules.beat.entries import SOLAR, BeatEntry, SourceError, UntranslatableError
 from django_pgbus.schedules.timing import Timing, parse_timing
 
 Row = dict[str, Any]
@@ -22,7 +22,7 @@ CRONTABS: Final = "django_celery_beat_crontabschedule"
 INTERVALS: Final = "django_celery_beat_intervalschedule"
 
 
-def read_tables(alias: str, timezone: str) -> list[Entry]:
+def read_tables(alias: str, timezone: str) -> list[BeatEntry]:
     """Return all periodic tasks. `timezone` applies where a row has no zone. Raises SourceError. Locks: none."""
     if alias not in connections:
         raise SourceError(f"There is no database {alias!r}. DATABASES has {', '.join(sorted(connections))}.")
@@ -34,7 +34,7 @@ def read_tables(alias: str, timezone: str) -> list[Entry]:
     tasks, crons, intervals = (_rows(alias, table) for table in (TASKS, CRONTABS, INTERVALS))
     entries = []
     for row in tasks.values():
-        entry = Entry(name=row["name"], task=row["task"], paused=not row["enabled"])
+        entry = BeatEntry(name=row["name"], task=row["task"], paused=not row["enabled"])
         try:
             timing = _timing(row, crons.get(row["crontab_id"]), intervals.get(row["interval_id"]), timezone)
             _read_period(row, entry)
@@ -75,7 +75,7 @@ def _timing(row: Row, cron: Row | None, interval: Row | None, timezone: str) -> 
     raise UntranslatableError(SOLAR if row.get("solar_id") else "It has no schedule. Give it one, or delete the row.")
 
 
-def _read_period(row: Row, entry: Entry) -> None:
+def _read_period(row: Row, entry: BeatEntry) -> None:
     """Handle the times between which beat runs the task. A schedule has neither a start nor an end."""
     now = datetime.now(UTC)
     if expires := _aware(row.get("expires")):

@@ -8,8 +8,8 @@
 (() => {
   "use strict";
 
-  const EVERY = 5000;
-  const PATIENCE = 20000;
+  const INTERVAL_MS = 5000;
+  const TIMEOUT_MS = 20000;
   const KEY = "pgbus-refresh";
   const FOCUSABLE = "a[href], button, summary, input, select, textarea, [tabindex]";
 
@@ -73,7 +73,7 @@
     const limit = setTimeout(() => {
       late = true;
       mine.abort();
-    }, PATIENCE);
+    }, TIMEOUT_MS);
     try {
       const response = await fetch(location.href, { signal: mine.signal, cache: "no-store", credentials: "same-origin" });
       if (response.redirected || response.status === 403 || response.status === 404) {
@@ -95,7 +95,7 @@
       asked = null;
       bar.classList.remove("pgbus-asking");
       if (ended) show();
-      wait(EVERY);
+      wait(INTERVAL_MS);
     }
   }
 
@@ -165,5 +165,5 @@
   });
 
   show();
-  wait(EVERY);
+  wait(INTERVAL_MS);
 })();

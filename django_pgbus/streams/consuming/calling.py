@@ -15,16 +15,16 @@ from asgiref.sync import async_to_sync
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.cleanup import as_it_was
+from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.leases import Range, Row
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.executor import announce
-from django_pgbus.tasks.execution.failures import Described, Scrub, describe
+from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe
+from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
@@ -37,7 +37,7 @@ LEASE_CHECK_SECONDS: Final = 0.05
 OUR_FRAMES: Final = (__name__, "django_pgbus.streams.consuming.handling", "django_pgbus.streams.consuming.retries")
 
 
-class Surroundings(Protocol):
+class RunControl(Protocol):
     """The interface through which the worker stops, interrupts and times a running handler."""
 
     def stopping(self) -> bool:
@@ -46,18 +46,18 @@ class Surroundings(Protocol):
     def wait(self) -> bool:
         """Sleep briefly. Return False if the worker is shutting down."""
 
-    def limited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
+    def limited(self, held: Range | RetryEntry, timeout: float | None) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that interrupts a sync handler when it times out or its lease is lost."""
 
-    def awaited(self, held: Range | Alone, timeout: float | None) -> contextlib.AbstractContextManager[None]:
+    def awaited(self, held: Range | RetryEntry, timeout: float | None) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that reports an async handler as stuck if it runs long past its timeout."""
 
 
-def call(consumer: Consumer, entries: Sequence[Entry], held: Range | Alone, control: Surroundings) -> None:
+def call(consumer: Consumer, entries: Sequence[Entry], held: Range | RetryEntry, control: RunControl) -> None:
     """Call the handler with a list of entries, or with one entry if it has no `batch_size`. Its exceptions propagate."""
     argument = entries[0] if consumer.batch_size is None else list(entries)
     context = copy_context()  # Keeps context variables, such as a tenant or time zone, from leaking into the next call.
-    with as_it_was(database()):
+    with restore_connections(database()):
         if consumer.is_async:
             with control.awaited(held, consumer.timeout):
                 context.run(async_to_sync(_await_handler), consumer, lambda: consumer.func(argument), held)
@@ -69,7 +69,7 @@ def call(consumer: Consumer, entries: Sequence[Entry], held: Range | Alone, cont
 
 
 def _await_result(
-    consumer: Consumer, returned: Any, held: Range | Alone, control: Surroundings, context: Context
+    consumer: Consumer, returned: Any, held: Range | RetryEntry, control: RunControl, context: Context
 ) -> None:
     """Await the result if a sync decorator around an async handler returned a coroutine. Raise TypeError for a generator."""
     if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
@@ -83,7 +83,7 @@ def _await_result(
         context.run(async_to_sync(_await_handler), consumer, lambda: returned, held)
 
 
-async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | Alone) -> None:
+async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | RetryEntry) -> None:
     """Await the handler, and cancel it if it times out or its lease is lost."""
     limit = asyncio.timeout(consumer.timeout)
 
@@ -140,14 +140,14 @@ def scrub_of(consumer: Consumer, row: Row) -> Scrub | None:
     return scrub
 
 
-def described(consumer: Consumer, row: Row, error: BaseException) -> Described:
+def describe_failure(consumer: Consumer, row: Row, error: BaseException) -> FailureDescription:
     """Describe an entry's exception for storage and logging, with sensitive values masked."""
     return describe(error, *OUR_FRAMES, scrub=scrub_of(consumer, row))
 
 
-def hook_failed(consumer: Consumer, rows: Iterable[Row], error: BaseException) -> None:
+def report_hook_failure(consumer: Consumer, rows: Iterable[Row], error: BaseException) -> None:
     """Report that an on_commit() hook of the handler failed, without the sensitive values of its entries."""
     scrubs = [scrub for row in rows if (scrub := scrub_of(consumer, row))]
     if scrubs:
         error = describe(error, scrub=lambda text: reduce(lambda rest, scrub: scrub(rest), scrubs, text)).exc_info
-    announce(f"on_commit() of {consumer.path}", error)
+    report_error(f"on_commit() of {consumer.path}", error)

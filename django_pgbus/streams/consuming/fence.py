@@ -22,7 +22,7 @@ from django_pgbus.streams import sql
 
 # The version number of this module's algorithm for passing gaps. It is stored in each group's cursor, and workers
 # refuse to consume a group whose cursor has another number.
-FENCE: Final = 1
+FENCE_VERSION: Final = 1
 # The most observations, (last issued position, transaction id) pairs, that a worker keeps for one stream while it waits
 # for older transactions to end.
 MAX_OBSERVATIONS: Final = 64

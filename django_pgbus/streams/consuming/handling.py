@@ -25,33 +25,33 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidKey, TaskSuperseded
 from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.after_commit import keep_hooks_apart
-from django_pgbus.postgres.cleanup import guarded
+from django_pgbus.postgres.after_commit import isolate_commit_hooks
+from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.postgres.encoding import first_missing, storable
-from django_pgbus.postgres.keys import stored, why_unusable
+from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.calling import (
-    Surroundings,
+    RunControl,
     call,
-    described,
+    describe_failure,
     entry_of,
-    hook_failed,
     lost_transaction,
+    report_hook_failure,
     scrub_of,
 )
-from django_pgbus.streams.consuming.leases import Failure, Range, Row
+from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row
 from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.tasks.execution import backoff
 
 # How many times a transaction is repeated after PostgreSQL aborts it because of a conflict with another transaction.
 MAX_CONFLICT_RETRIES: Final = 3
 # How many seconds a worker waits for another worker to finish earlier entries that have the same keys as its entries.
 # After that, the blocked entries are postponed and retried separately.
-PATIENCE: Final = 2.0
+KEY_WAIT_SECONDS: Final = 2.0
 
 
 class LeaseLost(Exception):
@@ -59,7 +59,7 @@ class LeaseLost(Exception):
 
 
 @dataclass(slots=True, kw_only=True)
-class Handled:
+class RangeOutcome:
     """
     The outcome of handling a leased range of entries, or the postponed entries of one key.
 
@@ -68,7 +68,7 @@ class Handled:
     """
 
     upto: int
-    failures: list[Failure] = field(default_factory=list)
+    failures: list[EntryFailure] = field(default_factory=list)
     entries: int = 0
     ended: bool = False
     lost: bool = False
@@ -76,7 +76,7 @@ class Handled:
     unknown: bool = False
 
 
-class Run:
+class HandlerRun:
     """
     Calls the handler for the entries under one lease and collects the failures.
 
@@ -86,9 +86,9 @@ class Run:
     def __init__(
         self,
         consumer: Consumer,
-        held: Range | Alone,
+        held: Range | RetryEntry,
         rows: Sequence[Row],
-        control: Surroundings,
+        control: RunControl,
         known_keys: dict[int, str | None],
     ) -> None:
         self.consumer = consumer
@@ -97,7 +97,7 @@ class Run:
         self.keys = known_keys
         self.rows = {row[0]: row for row in rows}
         self.low, self.high = (held.low, held.high) if isinstance(held, Range) else (rows[0][0] - 1, rows[-1][0])
-        self.failures: dict[int, Failure] = {}
+        self.failures: dict[int, EntryFailure] = {}
         self.failed_keys: set[str] = set()
         self.handled = 0
         # True if the commit itself failed, for example on a deferred constraint. Constraints are then checked after
@@ -107,19 +107,19 @@ class Run:
 
     # --- outcome --------------------------------------------------------------------------------------------
 
-    def result(self, **more: Any) -> Handled:
+    def result(self, **more: Any) -> RangeOutcome:
         """Return the outcome so far."""
         upto = self.high if self.stopped_at is None else self.stopped_at - 1
         failures = [self.failures[position] for position in sorted(self.failures) if position <= upto]
-        return Handled(upto=upto, failures=failures, entries=self.handled, **more)
+        return RangeOutcome(upto=upto, failures=failures, entries=self.handled, **more)
 
-    def end(self, result: Handled) -> bool:
+    def end(self, result: RangeOutcome) -> bool:
         """Store the outcome and end the lease. Return False if the lease was lost."""
-        if isinstance(self.held, Alone):
+        if isinstance(self.held, RetryEntry):
             return retry_entries.end_backlog(self.held, result.upto, result.failures)
         if self.stopped_at is None:
             return leases.commit(self.held.token, result.failures)
-        return leases.hand_back(self.held.token, result.upto, result.failures)
+        return leases.requeue(self.held.token, result.upto, result.failures)
 
     def reset(self) -> None:
         """Reset the outcome after the transaction was rolled back."""
@@ -132,9 +132,9 @@ class Run:
         """Record the first failed attempt of an entry."""
         row = self.rows[entry.position]
         delay = _delay(self.consumer, error, entry, row)
-        failure = described(self.consumer, row, error)
+        failure = describe_failure(self.consumer, row, error)
         key = self.keys.get(entry.position)
-        self.failures[entry.position] = Failure(
+        self.failures[entry.position] = EntryFailure(
             position=entry.position,
             attempts=1,
             delay=delay or 0.0,
@@ -150,7 +150,7 @@ class Run:
     def defer(self, entry: Entry) -> None:
         """Postpone an entry without calling the handler, because an earlier entry with the same key is unfinished."""
         key = self.keys[entry.position]
-        self.failures[entry.position] = Failure(position=entry.position, attempts=0, delay=0.0, key=key)
+        self.failures[entry.position] = EntryFailure(position=entry.position, attempts=0, delay=0.0, key=key)
 
     # --- running --------------------------------------------------------------------------------------
 
@@ -244,10 +244,10 @@ class Run:
 
 @traced
 def handle(
-    consumer: Consumer, held: Range, control: Surroundings, known_keys: dict[int, str | None] | None = None
-) -> Handled:
+    consumer: Consumer, held: Range, control: RunControl, known_keys: dict[int, str | None] | None = None
+) -> RangeOutcome:
     """Run the handler over a range and return the outcome. For a group with `key`, `known_keys` maps positions to keys."""
-    run = Run(consumer, held, held.rows, control, known_keys or {})
+    run = HandlerRun(consumer, held, held.rows, control, known_keys or {})
     try:
         entries = run.entries()
         if consumer.transactional:
@@ -259,10 +259,10 @@ def handle(
             _handle_in_key_order(run, entries)
         return run.result()
     except LeaseLost:
-        return Handled(upto=held.low, lost=True)
+        return RangeOutcome(upto=held.low, lost=True)
 
 
-def _handle_in_key_order(run: Run, entries: list[Entry]) -> None:
+def _handle_in_key_order(run: HandlerRun, entries: list[Entry]) -> None:
     """
     Handle a range of entries so that entries with the same key run in stream order.
 
@@ -271,7 +271,7 @@ def _handle_in_key_order(run: Run, entries: list[Entry]) -> None:
     An entry is postponed and retried separately if it waits too long, or if the earlier entry is itself awaiting a retry.
     """
     rest = entries
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + KEY_WAIT_SECONDS
     while rest:
         blocked = keys.blocked(run.held.group, run.low, _keys_of(run, rest), first=min(run.rows))
         timed_out = time.monotonic() > deadline
@@ -294,7 +294,7 @@ def _handle_in_key_order(run: Run, entries: list[Entry]) -> None:
     return None
 
 
-def _stop_before(run: Run, later: Sequence[Entry]) -> None:
+def _stop_before(run: HandlerRun, later: Sequence[Entry]) -> None:
     """
     Stop the range at its first unstarted entry, and leave the rest to another worker.
 
@@ -305,7 +305,7 @@ def _stop_before(run: Run, later: Sequence[Entry]) -> None:
     run.stopped_at = min(positions, default=run.stopped_at)
 
 
-def _wait_for_keys(run: Run, entries: list[Entry]) -> list[Entry]:
+def _wait_for_keys(run: HandlerRun, entries: list[Entry]) -> list[Entry]:
     """
     Wait briefly for other workers to finish earlier entries with the same keys, and return the entries that can run.
 
@@ -313,7 +313,7 @@ def _wait_for_keys(run: Run, entries: list[Entry]) -> list[Entry]:
     """
     if run.consumer.key is None:
         return entries
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + KEY_WAIT_SECONDS
     while True:
         blocked = keys.blocked(run.held.group, run.low, _keys_of(run, entries), first=min(run.rows, default=0))
         if not blocked.by_range or time.monotonic() > deadline or not run.control.wait():
@@ -324,7 +324,7 @@ def _wait_for_keys(run: Run, entries: list[Entry]) -> list[Entry]:
     return [entry for entry in entries if entry.position not in run.failures]
 
 
-def in_transaction(run: Run, entries: list[Entry]) -> Handled:
+def in_transaction(run: HandlerRun, entries: list[Entry]) -> RangeOutcome:
     """
     Run the handler and end the lease in one transaction.
 
@@ -353,7 +353,9 @@ def in_transaction(run: Run, entries: list[Entry]) -> Handled:
                 result = run.result(ended=True)
                 if not run.end(result):
                     raise LeaseLost
-                keep_hooks_apart(connections[database()], partial(hook_failed, run.consumer, run.rows.values()))
+                isolate_commit_hooks(
+                    connections[database()], partial(report_hook_failure, run.consumer, run.rows.values())
+                )
                 reached_commit = True
             return result
         except TaskSuperseded as error:
@@ -362,11 +364,11 @@ def in_transaction(run: Run, entries: list[Entry]) -> Handled:
             raise
         except BaseException as error:
             if committed.is_set():
-                hook_failed(run.consumer, run.rows.values(), error)
+                report_hook_failure(run.consumer, run.rows.values(), error)
                 return result
             if lost_transaction(error, session):
                 connections[database()].close()
-                return Handled(upto=run.low, unknown=True)
+                return RangeOutcome(upto=run.low, unknown=True)
             entries = run.decode_again(entries)
             if is_conflict(error) and conflicts < MAX_CONFLICT_RETRIES:
                 conflicts += 1
@@ -412,27 +414,27 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
     assert consumer.key is not None
     found: dict[int, str | None] = {}
     broken: list[tuple[int, BaseException]] = []
-    with guarded(database()):
+    with savepoint_per_query(database()):
         for row in rows:
             try:
                 value = consumer.key(entry_of(consumer.stream, row))
                 found[row[0]] = None if value is None else _checked_key(str(value))
             except BaseException as error:  # Includes SystemExit.
                 found[row[0]] = None
-                broken.append((row[0], described(consumer, row, error).exc_info))
+                broken.append((row[0], describe_failure(consumer, row, error).exc_info))
     for position, reason in broken:
         signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
     return found
 
 
 def _checked_key(key: str) -> str:
-    if problem := why_unusable(key):
+    if problem := key_problem(key):
         raise InvalidKey(f"The key of an entry {problem}.")
     # Replace characters that the database encoding cannot store. They would make every claim of the range fail.
     return stored(key if first_missing(key) is None else storable(key))
 
 
-def _keys_of(run: Run, entries: Sequence[Entry]) -> Iterator[str]:
+def _keys_of(run: HandlerRun, entries: Sequence[Entry]) -> Iterator[str]:
     return (key for entry in entries if (key := run.keys.get(entry.position)) is not None)
 
 

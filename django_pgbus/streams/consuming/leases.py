@@ -18,16 +18,16 @@ from typing import Any, Final
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.queues import proxy_renewals
 from django_pgbus.streams import sql
-from django_pgbus.streams.consuming.fence import FENCE, Fence
-from django_pgbus.streams.partitions import is_alone
+from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
+from django_pgbus.streams.partitions import in_autocommit
 
 Row = tuple[int, int, str]  # position, microseconds since 1970, payload
 
 # After this many claims without a commit, a range of entries is split up and each entry is retried separately. This
 # isolates an entry that crashes the worker.
-TAKEN_APART_AFTER: Final = 3
+SPLIT_AFTER_CLAIMS: Final = 3
 # Identifies a lease: the id of a retry entry (None for a range), and the token.
-Held = tuple[int | None, uuid.UUID]
+LeaseId = tuple[int | None, uuid.UUID]
 
 _position = itemgetter(0)
 
@@ -50,7 +50,7 @@ class GroupId:
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Lease:
+class StreamLease:
     """
     The base class for what a worker leases under a random token.
 
@@ -74,7 +74,7 @@ class Lease:
     in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
 
     @property
-    def holds(self) -> list[Held]:
+    def holds(self) -> list[LeaseId]:
         """Return the (id, token) pairs that the heartbeat must renew."""
         raise NotImplementedError
 
@@ -100,7 +100,7 @@ class Lease:
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class Range(Lease):
+class Range(StreamLease):
     """A range of entries that this process has leased. `rows` omits entries that were already routed to queues."""
 
     lease: int
@@ -110,7 +110,7 @@ class Range(Lease):
     reclaims: int = 0
 
     @property
-    def holds(self) -> list[Held]:
+    def holds(self) -> list[LeaseId]:
         """Return the (id, token) pair that the heartbeat must renew. The id is None: the token identifies a range."""
         return [(None, self.token)]
 
@@ -121,7 +121,7 @@ class Range(Lease):
 
 
 @dataclass(slots=True)
-class Claim:
+class RangeClaim:
     """
     The result of one claim.
 
@@ -144,7 +144,7 @@ class Claim:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Failure:
+class EntryFailure:
     """
     A stream entry that failed or was postponed while a worker handled a range of entries.
 
@@ -176,7 +176,7 @@ def claim(
     token: uuid.UUID,
     done: uuid.UUID | None = None,
     is_first: bool = False,
-) -> Claim:
+) -> RangeClaim:
     """
     Claim the next entries of a group, and delete the lease of the finished range `done`, in one statement.
 
@@ -184,7 +184,7 @@ def claim(
     stream. The claim must be the first statement of its transaction. Pass `is_first=True` if you have just opened one.
     Inside any other transaction, this raises ConsumeRefused. Locks: stream_cursors, stream_leases.
     """
-    if not is_first and not is_alone():
+    if not is_first and not in_autocommit():
         raise ConsumeRefused(
             "A claim must be the first statement of its transaction, so it cannot run inside atomic() or with "
             "autocommit off."
@@ -192,7 +192,7 @@ def claim(
     head = max(fence.head, low)
     rows = sql.CLAIM.of(group.stream).tuples(
         group=group.id,
-        fence=FENCE,
+        fence=FENCE_VERSION,
         system=system,
         server=fence.server,
         low=low,
@@ -213,16 +213,16 @@ def claim(
     fence.prove(xmin)
     fence.head = max(fence.head, seen)
     if before is None:
-        return Claim(freed=bool(freed))
+        return RangeClaim(freed=bool(freed))
     held = None
     if lease_id is not None:
         if may_be_routed:
             entries = _unrouted(group, before, high, entries)
         held = Range(group=group, token=token, lease=lease_id, low=before, high=high, rows=entries)
-    return Claim(range=held, claimed=high, freed=bool(freed))
+    return RangeClaim(range=held, claimed=high, freed=bool(freed))
 
 
-def may_pass(group: GroupId, fence: Fence) -> bool:
+def may_pass_gaps(group: GroupId, fence: Fence) -> bool:
     """
     Return whether the next claim may skip the missing positions whose transactions are known to have ended.
 
@@ -247,7 +247,7 @@ def find(group: GroupId, token: uuid.UUID) -> Range | None:
     return _read(group, token, sql.FIND_LEASE.tuples(token=token))
 
 
-def begin_again(group: GroupId, token: uuid.UUID) -> Range | None:
+def resume_range(group: GroupId, token: uuid.UUID) -> Range | None:
     """
     Lease a range of entries again after the connection broke while the worker was committing it.
 
@@ -255,7 +255,7 @@ def begin_again(group: GroupId, token: uuid.UUID) -> Range | None:
 
     This increments the lease's `reclaims` count. Locks: stream_leases (skipping).
     """
-    return _read(group, token, sql.BEGIN_AGAIN.tuples(token=token))
+    return _read(group, token, sql.RESUME_RANGE.tuples(token=token))
 
 
 def _read(group: GroupId, token: uuid.UUID, found: list[tuple[Any, ...]]) -> Range | None:
@@ -272,7 +272,7 @@ def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]
     return [row for row in rows if row[0] not in routed]
 
 
-def settle(held: Lease, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
+def settle(held: StreamLease, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
     """
     End a lease by calling `write`, and return whether the outcome is stored. Call this again after a lost connection.
 
@@ -288,12 +288,12 @@ def settle(held: Lease, write: Callable[[], bool], *, dead: Sequence[int] = ()) 
     return not dead or sql.COUNT_DEAD.tuples(group=held.group.id, positions=list(dead)) == [(len(dead),)]
 
 
-def dead_positions(failures: Sequence[Failure]) -> list[int]:
+def dead_positions(failures: Sequence[EntryFailure]) -> list[int]:
     """Return the positions of the failures that become dead letters."""
     return [failure.position for failure in failures if failure.dead is not None]
 
 
-def commit(token: uuid.UUID, failures: Sequence[Failure] = ()) -> bool:
+def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = ()) -> bool:
     """
     Delete the lease on a range of entries, and store its failed entries for retry.
 
@@ -304,16 +304,16 @@ def commit(token: uuid.UUID, failures: Sequence[Failure] = ()) -> bool:
     return bool(sql.COMMIT.tuples(token=token, **columns(failures)))
 
 
-def hand_back(token: uuid.UUID, low: int, failures: Sequence[Failure] = ()) -> bool:
+def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = ()) -> bool:
     """
     Release the part of a range above `low`, so that any worker can claim it at once. Return False if the lease was lost.
 
     Locks: stream_leases.
     """
-    return bool(sql.HAND_BACK.tuples(token=token, low=low, **columns(failures)))
+    return bool(sql.REQUEUE_RANGE.tuples(token=token, low=low, **columns(failures)))
 
 
-def take_apart(held: Range, keys: dict[int, str], reason: str) -> int:
+def split(held: Range, keys: dict[int, str], reason: str) -> int:
     """
     Replace a leased range by one row for each entry, so that each is retried separately. Return how many.
 
@@ -322,22 +322,22 @@ def take_apart(held: Range, keys: dict[int, str], reason: str) -> int:
     Locks: stream_leases, stream_keys.
     """
     positions = [row[0] for row in held.rows]
-    return sql.TAKE_APART.count(
+    return sql.SPLIT_RANGE.count(
         token=held.token, positions=positions, keys=[keys.get(position) for position in positions], reason=reason
     )
 
 
-def lapse(worker: uuid.UUID, *, stopped: bool) -> int:
+def expire(worker: uuid.UUID, *, stopped: bool) -> int:
     """
     Expire the range leases of a worker that has exited, and return how many.
 
     Pass `stopped=True` if the worker was asked to stop. The exit then does not count as a crash. (A range that crashes
     its workers repeatedly is split into single entries.) Locks: stream_leases (skipping).
     """
-    return sql.LAPSE.count(worker=worker, stopped=stopped)
+    return sql.EXPIRE_LEASES.count(worker=worker, stopped=stopped)
 
 
-def renew(held: Collection[Held], lease: float) -> set[Held]:
+def renew(held: Collection[LeaseId], lease: float) -> set[LeaseId]:
     """
     Renew the leases of ranges and retry entries, and return the leases that have been lost.
 
@@ -348,17 +348,17 @@ def renew(held: Collection[Held], lease: float) -> set[Held]:
     if ranges := [token for id, token in held if id is None]:
         sql.RENEW.count(tokens=ranges, lease=f"{lease} seconds")
     if ids:
-        sql.RENEW_EXCEPTIONS.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
+        sql.RENEW_RETRY_ENTRIES.count(ids=ids, tokens=tokens, lease=f"{lease} seconds")
     return lost(held)
 
 
-def lost(held: Collection[Held]) -> set[Held]:
+def lost(held: Collection[LeaseId]) -> set[LeaseId]:
     """Return the leases that no longer exist in the database under their tokens."""
     ids, tokens = [id for id, _ in held if id is not None], list({token for _, token in held})
     return set(held) - set(sql.STILL_HELD.tuples(tokens=tokens, ids=ids))
 
 
-def columns(failures: Sequence[Failure]) -> dict[str, Any]:
+def columns(failures: Sequence[EntryFailure]) -> dict[str, Any]:
     """Convert failures into the array parameters that the SQL statements expect."""
     return {
         "positions": [failure.position for failure in failures],

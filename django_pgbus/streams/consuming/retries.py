@@ -3,7 +3,7 @@ Run the handler for a retry entry (a stream entry that failed or was postponed),
 
 Later entries that wait for it because they have the same key may be handled in the same run.
 
-The lease rules are the same as for a range (see `leases.Lease`). Unlike for a range, the thread that ran the handler
+The lease rules are the same as for a range (see `leases.StreamLease`). Unlike for a range, the thread that ran the handler
 also stores the outcome.
 """
 
@@ -21,30 +21,30 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.after_commit import keep_hooks_apart
+from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.calling import (
-    Surroundings,
+    RunControl,
     call,
-    described,
+    describe_failure,
     entry_of,
-    hook_failed,
     lost_transaction,
+    report_hook_failure,
     scrub_of,
 )
-from django_pgbus.streams.consuming.handling import Handled, LeaseLost, Run, in_transaction
+from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, RangeOutcome, in_transaction
 from django_pgbus.streams.consuming.leases import Row
 from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import Alone, RetryOutcome
+from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.tasks.execution import backoff
-from django_pgbus.tasks.execution.failures import Described, describe
+from django_pgbus.tasks.execution.failures import FailureDescription, describe
 
 # The most entries of one key that are handled in one run. The limit exists because the statement that stores the
 # outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.
-LONGEST_BACKLOG: Final = 500
+MAX_BACKLOG_ENTRIES: Final = 500
 # How long a retry entry is postponed when another entry with the same key may be running.
 KEY_BUSY_DELAY_SECONDS: Final = 0.25
 # The time between attempts to store an outcome while the database is unreachable.
@@ -52,12 +52,12 @@ RECONNECT_SECONDS: Final = 0.5
 
 
 @traced
-def handle_alone(consumer: Consumer, retry: Alone, control: Surroundings) -> RetryOutcome | Handled:
+def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> RetryOutcome | RangeOutcome:
     """
     Run the handler for one retry entry, store the outcome and return it.
 
     If the entry has never been attempted, the entries waiting behind it for the same key are handled in the same run,
-    because a busy key would never catch up one entry at a time. The result is then a `Handled`, as for a range.
+    because a busy key would never catch up one entry at a time. The result is then a `RangeOutcome`, as for a range.
     Otherwise it is a `RetryOutcome`.
     """
     if retry.is_lost:
@@ -72,35 +72,37 @@ def handle_alone(consumer: Consumer, retry: Alone, control: Surroundings) -> Ret
     if retry.attempts > consumer.attempts:  # All attempts are used up, and the process exited during the last one.
         reason = f"The worker process exited during each of the {retry.attempts - 1} attempts to handle this entry."
         return _dead_letter(consumer, retry, control, describe(RuntimeError(reason)))
-    if not retry_entries.is_its_turn(retry):
-        return RetryOutcome.WAITING if retry_entries.hand_back(retry, KEY_BUSY_DELAY_SECONDS) else RetryOutcome.LOST
+    if not retry_entries.may_run_now(retry):
+        return RetryOutcome.WAITING if retry_entries.requeue(retry, KEY_BUSY_DELAY_SECONDS) else RetryOutcome.LOST
     if retry.suspect:
         retry_entries.release_backlog(retry)
-    rows = retry_entries.gather_backlog(retry, min(consumer.limit, LONGEST_BACKLOG))
+    rows = retry_entries.gather_backlog(retry, min(consumer.limit, MAX_BACKLOG_ENTRIES))
     # Handle the key's waiting entries together only if all are still in the stream. If retention has removed some,
     # handle only this entry. The leases on the others expire, and they are tried one by one.
     if rows and len(rows) == len(retry.backlog):
-        handled = _handle_backlog(Run(consumer, retry, rows, control, dict.fromkeys(retry.backlog, retry.key)), retry)
+        handled = _handle_backlog(
+            HandlerRun(consumer, retry, rows, control, dict.fromkeys(retry.backlog, retry.key)), retry
+        )
         if handled.lost:  # A rewind may have deleted only some of the claimed entries. Release the others.
             retry_entries.release_backlog(retry)
         return handled
     return _handle_one(consumer, retry, retry.row, control)
 
 
-def _handle_backlog(run: Run, retry: Alone) -> Handled:
+def _handle_backlog(run: HandlerRun, retry: RetryEntry) -> RangeOutcome:
     try:
         entries = run.entries()
         if run.consumer.transactional:
             return in_transaction(run, entries)
         run.in_batches(entries)
     except LeaseLost:
-        return Handled(upto=run.low, lost=True)
+        return RangeOutcome(upto=run.low, lost=True)
     result = run.result(ended=True)
     stored = _store(retry, run.control, partial(run.end, result), dead=leases.dead_positions(result.failures))
-    return result if stored else Handled(upto=run.low, lost=True)
+    return result if stored else RangeOutcome(upto=run.low, lost=True)
 
 
-def _handle_one(consumer: Consumer, retry: Alone, row: Row, control: Surroundings) -> RetryOutcome:
+def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunControl) -> RetryOutcome:
     """Count an attempt, call the handler with one entry, and store its success or failure."""
     if not retry_entries.begin(retry) or retry.is_lost:
         return RetryOutcome.LOST
@@ -115,14 +117,14 @@ def _handle_one(consumer: Consumer, retry: Alone, row: Row, control: Surrounding
                 call(consumer, [entry], retry, control)
                 if not retry_entries.done(retry):
                     raise LeaseLost
-                keep_hooks_apart(connections[database()], partial(hook_failed, consumer, [row]))
+                isolate_commit_hooks(connections[database()], partial(report_hook_failure, consumer, [row]))
             return RetryOutcome.DONE
         call(consumer, [entry], retry, control)
     except (LeaseLost, TaskSuperseded):
         return RetryOutcome.LOST
     except BaseException as error:
         if committed.is_set():
-            hook_failed(consumer, [row], error)
+            report_hook_failure(consumer, [row], error)
             return RetryOutcome.DONE
         if consumer.transactional and lost_transaction(error, session):
             connections[database()].close()
@@ -132,32 +134,34 @@ def _handle_one(consumer: Consumer, retry: Alone, row: Row, control: Surrounding
 
 
 def _record_failure(
-    consumer: Consumer, retry: Alone, control: Surroundings, entry: Entry, error: BaseException
+    consumer: Consumer, retry: RetryEntry, control: RunControl, entry: Entry, error: BaseException
 ) -> RetryOutcome:
     assert retry.row is not None
     delay = None
     if retry.attempts < consumer.attempts:
         scrub = scrub_of(consumer, retry.row)
         delay = backoff.delay(consumer.backoff, error, entry, retry.attempts, path=consumer.path, scrub=scrub)
-    failure = described(consumer, retry.row, error)
+    failure = describe_failure(consumer, retry.row, error)
     if delay is None:
         return _dead_letter(consumer, retry, control, failure)
-    write = partial(retry_entries.put_off, retry, delay, exception=failure.path, traceback=failure.traceback)
+    write = partial(retry_entries.reschedule, retry, delay, exception=failure.path, traceback=failure.traceback)
     if not _store(retry, control, write):
         return RetryOutcome.LOST
     signals.entry_failed.send_robust(delay=delay, **_signal_arguments(consumer, retry, failure))
     return RetryOutcome.RESCHEDULED
 
 
-def _dead_letter(consumer: Consumer, retry: Alone, control: Surroundings, failure: Described) -> RetryOutcome:
-    write = partial(retry_entries.give_up, retry, exception=failure.path, traceback=failure.traceback)
+def _dead_letter(
+    consumer: Consumer, retry: RetryEntry, control: RunControl, failure: FailureDescription
+) -> RetryOutcome:
+    write = partial(retry_entries.dead_letter, retry, exception=failure.path, traceback=failure.traceback)
     if not _store(retry, control, write, dead=[retry.position]):
         return RetryOutcome.LOST
     signals.entry_dead_lettered.send_robust(**_signal_arguments(consumer, retry, failure))
     return RetryOutcome.DEAD
 
 
-def _signal_arguments(consumer: Consumer, retry: Alone, failure: Described) -> dict[str, Any]:
+def _signal_arguments(consumer: Consumer, retry: RetryEntry, failure: FailureDescription) -> dict[str, Any]:
     return {
         "sender": None,
         "stream": consumer.stream,
@@ -169,7 +173,7 @@ def _signal_arguments(consumer: Consumer, retry: Alone, failure: Described) -> d
     }
 
 
-def _store(retry: Alone, control: Surroundings, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
+def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
     """
     Store an outcome by calling `write`. Return False if the lease was lost.
 
@@ -192,7 +196,7 @@ def _store(retry: Alone, control: Surroundings, write: Callable[[], bool], *, de
             is_first = False
 
 
-def _pause(control: Surroundings) -> bool:
+def _pause(control: RunControl) -> bool:
     """Wait before the next reconnect. Return False if the worker is shutting down."""
     until = time.monotonic() + RECONNECT_SECONDS
     while time.monotonic() < until:

@@ -20,23 +20,23 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.postgres.arrays import texts
-from django_pgbus.postgres.cleanup import guarded
+from django_pgbus.postgres.cleanup import savepoint_per_query
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer, route_queue
 from django_pgbus.streams.consuming import leases
-from django_pgbus.streams.consuming.calling import described
-from django_pgbus.streams.consuming.fence import FENCE, Fence
+from django_pgbus.streams.consuming.calling import describe_failure
+from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.partitions import is_alone
+from django_pgbus.streams.partitions import in_autocommit
 from django_pgbus.tasks import payload
 
 # The most entries above the cursor that one routing step reads.
-SEEN: Final = 5000
+MAX_SCANNED_ENTRIES: Final = 5000
 # The most entries that one transaction routes.
-AT_ONCE: Final = 1000
+MAX_ROUTED_ENTRIES: Final = 1000
 
 
 def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> tuple[int, bool] | None:
@@ -49,12 +49,12 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
     cursor does not match the stream, or if the server has changed. Raises ConsumeRefused inside a transaction. Locks:
     stream_cursors, stream_routed.
     """
-    if not is_alone():
+    if not in_autocommit():
         raise ConsumeRefused(
             "Routing must start a new transaction, so it cannot run inside atomic() or with autocommit off."
         )
     with transaction.atomic(using=database()):
-        return route_here(consumer, group, fence, low, system=system)
+        return route_in_transaction(consumer, group, fence, low, system=system)
 
 
 def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, lease: float) -> bool:
@@ -68,13 +68,13 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
         if held is not None:
             _enqueue_jobs(consumer, held.rows)
             leases.commit(held.token)
-        retries = retry_entries.claim(group, limit=AT_ONCE, token=uuid.uuid4(), lease=lease)
+        retries = retry_entries.claim(group, limit=MAX_ROUTED_ENTRIES, token=uuid.uuid4(), lease=lease)
         _enqueue_jobs(consumer, [retry.row for retry in retries if retry.row is not None])
         for retry in retries:
             if retry.row is not None:
                 retry_entries.done(retry)
             else:
-                retry_entries.give_up(
+                retry_entries.dead_letter(
                     retry,
                     exception="builtins.LookupError",
                     traceback="The entry is no longer in the stream: retention removed it.",
@@ -82,7 +82,9 @@ def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, leas
     return held is not None or bool(retries)
 
 
-def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str) -> tuple[int, bool] | None:
+def route_in_transaction(
+    consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system: str
+) -> tuple[int, bool] | None:
     """
     Like `route()`, but inside the caller's transaction.
 
@@ -91,13 +93,15 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
     # Use the stream's last position as read before this transaction. Gap detection (fence.py) pairs it with this
     # transaction's id, and is only correct if the position was read before the id was assigned.
     head = fence.head
-    cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(group=group.id, fence=FENCE, system=system, server=fence.server)
+    cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(
+        group=group.id, fence=FENCE_VERSION, system=system, server=fence.server
+    )
     if cursor is None:
         return None
     mark = cursor.claimed
-    upper = group.upper(mark, SEEN)
+    upper = group.upper(mark, MAX_SCANNED_ENTRIES)
     (_, _, header, _), *rows = sorted(
-        sql.UNROUTED.of(group.stream).tuples(group=group.id, low=mark, upper=upper, limit=SEEN)
+        sql.UNROUTED.of(group.stream).tuples(group=group.id, low=mark, upper=upper, limit=MAX_SCANNED_ENTRIES)
     )
     seen, xmin, xid = json.loads(header)
     # Work out which missing positions can no longer be committed, using the xmin of the snapshot that returned `rows`.
@@ -105,23 +109,23 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
     unrouted = [row for row in rows if not row[3]]
     end = upper
-    if len(rows) == SEEN:
+    if len(rows) == MAX_SCANNED_ENTRIES:
         end = rows[-1][0]
-    if len(unrouted) > AT_ONCE:
-        end = unrouted[AT_ONCE][0] - 1
-        unrouted = unrouted[:AT_ONCE]
+    if len(unrouted) > MAX_ROUTED_ENTRIES:
+        end = unrouted[MAX_ROUTED_ENTRIES][0] - 1
+        unrouted = unrouted[:MAX_ROUTED_ENTRIES]
     moved = max(_last_contiguous(mark, [row[0] for row in rows], end), min(fence.passable, end))
     _enqueue_jobs(consumer, [(row[0], row[1], row[2]) for row in unrouted])
     above = [row[0] for row in unrouted if row[0] > moved]
     if above:
-        sql.NOTE_ROUTED.count(group=group.id, positions=above)
+        sql.RECORD_ROUTED.count(group=group.id, positions=above)
     is_free = cursor.pending_xid is None or cursor.pending_xid <= xmin
     waits = moved == mark and head > mark
     # Write the cursor row even if its position is unchanged but later entries were routed. A claim that is waiting for
     # the row's lock then sees that the row was updated, and checks for entries that are already routed.
     if moved > mark or above or (is_free and waits):
         kept = (cursor.pending_head, cursor.pending_xid) if not is_free else (head, xid if waits else None)
-        sql.MOVE_MARK.count(
+        sql.ADVANCE_CURSOR.count(
             group=group.id,
             mark=moved,
             settled=fence.settled,
@@ -129,7 +133,7 @@ def route_here(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, sy
             pending_xid=None if kept[1] is None else str(kept[1]),
         )
     if moved > mark:
-        sql.FORGET_ROUTED.count(group=group.id, mark=moved)
+        sql.PURGE_ROUTED.count(group=group.id, mark=moved)
     fence.observe(head, xid)
     fence.head = max(fence.head, seen)
     return moved, bool(unrouted) or (moved > mark and fence.head > moved)
@@ -146,7 +150,7 @@ def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
 
 def _enqueue_jobs(consumer: Consumer, rows: Sequence[tuple[int, int, str]]) -> None:
     """Enqueue a job for each entry that is routed to a queue, and notify workers after the commit."""
-    with guarded(database()):
+    with savepoint_per_query(database()):
         queues = [_queue(consumer, row) for row in rows]
     chosen = [(queue, row) for queue, row in zip(queues, rows, strict=True) if queue is not None]
     if not chosen:
@@ -175,7 +179,7 @@ def _queue(consumer: Consumer, row: tuple[int, int, str]) -> str | None:
         queue = consumer.route_to(Entry(consumer.stream, position, payload.decode_value(text), at))
         return None if queue is None else route_queue(queue)
     except BaseException as error:  # Includes SystemExit.
-        masked = described(consumer, row, error).exc_info
+        masked = describe_failure(consumer, row, error).exc_info
         signals.route_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=masked)
         return FALLBACK_QUEUE
 

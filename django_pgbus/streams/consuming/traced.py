@@ -8,12 +8,12 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.leases import Range
-from django_pgbus.streams.retry_entries import Alone, RetryOutcome
+from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.tasks import tracing
 
 P = ParamSpec("P")
 R = TypeVar("R")
-H = TypeVar("H", Range, Alone)
+H = TypeVar("H", Range, RetryEntry)
 
 TRACED_OUTCOMES: Final = {
     RetryOutcome.DONE: "succeeded",
@@ -40,7 +40,7 @@ def traced(handle: Callable[Concatenate[Consumer, H, P], R]) -> Callable[Concate
     return wrapper
 
 
-def _new_span(consumer: Consumer, held: Range | Alone) -> tracing.Running:
+def _new_span(consumer: Consumer, held: Range | RetryEntry) -> tracing.Running:
     span = tracing.Running(task=consumer.path, topic=consumer.stream, group=consumer.group)
     if isinstance(held, Range):
         span.count, span.delivery = len(held.rows), held.reclaims + 1
@@ -49,8 +49,8 @@ def _new_span(consumer: Consumer, held: Range | Alone) -> tracing.Running:
     return span
 
 
-def _record_outcome(span: tracing.Running, held: Range | Alone, outcome: Any) -> None:
-    if isinstance(held, Alone) and held.backlog:
+def _record_outcome(span: tracing.Running, held: Range | RetryEntry, outcome: Any) -> None:
+    if isinstance(held, RetryEntry) and held.backlog:
         span.count = len(held.backlog)
     if isinstance(outcome, RetryOutcome):
         span.outcome = TRACED_OUTCOMES[outcome]

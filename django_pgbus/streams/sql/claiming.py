@@ -65,7 +65,7 @@ PROBE = Statement(
     """
 )
 # Whether the entry right after the cursor is visible. If so, it can be claimed without waiting for any gap.
-NEXT_IS_THERE = LogStatement(
+NEXT_ENTRY_EXISTS = LogStatement(
     sql="""
     SELECT EXISTS (SELECT FROM pgbus_stream_0 WHERE position = %(position)s::bigint)
     """

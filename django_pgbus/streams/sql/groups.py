@@ -60,7 +60,7 @@ LOCK_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# A rewind runs DROP_LEASES, DROP_KEYS and DROP_EXCEPTIONS in this order, which is the lock order.
+# A rewind runs DROP_LEASES, DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the lock order.
 # This statement deletes the leases above `position`. Leases below it are unfinished work and continue. A lease that
 # spans `position` is cut there, expired and given a new token, so that any worker can reclaim its lower part.
 DROP_LEASES = Statement(
@@ -99,7 +99,7 @@ DROP_KEYS = Statement(
 )
 # For a rewind, deletes the failed and postponed entries above `position`. A dead letter, even one that was made ready
 # to run again, is kept if retention has removed its entry from the stream, because it holds the only copy.
-DROP_EXCEPTIONS = LogStatement(
+DROP_RETRY_ENTRIES = LogStatement(
     sql="""
     WITH above AS MATERIALIZED (
         SELECT exception.id

@@ -43,7 +43,7 @@ BLOCKED_KEYS = Statement(
 # may already be running. So every entry with a key runs this check after its claim has committed. If two were claimed
 # at the same time, the second one to check sees the other. A redriven entry (recognized by its payload) also waits for
 # the ranges that existed at its first check. Ranges claimed after that see the entry and wait for it.
-IS_ITS_TURN = Statement(
+MAY_RUN_NOW = Statement(
     sql="""
     WITH noted AS (
         UPDATE pgbus_stream_exceptions

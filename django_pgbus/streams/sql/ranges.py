@@ -31,7 +31,7 @@ FIND_LEASE = Statement(
 )
 # Leases a range of entries again after the connection broke while the worker was committing it. If the row is locked,
 # that commit is still in progress, so the row is skipped. If the commit then fails, the lease expires.
-BEGIN_AGAIN = Statement(
+RESUME_RANGE = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
         SELECT lease.id
@@ -86,7 +86,7 @@ RENEW = Statement(
     """,
     locks=("stream_leases",),
 )
-RENEW_EXCEPTIONS = Statement(
+RENEW_RETRY_ENTRIES = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
         SELECT exception.id
@@ -152,7 +152,7 @@ COMMIT = Statement(
 # Releases the unhandled rest of a range, so that any worker can reclaim it at once. The range did not fail, so
 # `reclaims`, which counts takeovers to detect crashes, is lowered to cancel out the next one. The token is replaced by
 # a random one, so repeating this statement after a lost reply does not store the failures twice.
-HAND_BACK = Statement(
+REQUEUE_RANGE = Statement(
     sql="""
     WITH lease AS (
         UPDATE pgbus_stream_leases
@@ -181,7 +181,7 @@ HAND_BACK = Statement(
     locks=("stream_leases",),
 )
 # Splits a range that has repeatedly crashed its workers. Each entry becomes a retry entry that runs in isolation.
-TAKE_APART = Statement(
+SPLIT_RANGE = Statement(
     sql="""
     WITH lease AS (
         DELETE FROM pgbus_stream_leases
@@ -201,7 +201,7 @@ TAKE_APART = Statement(
 )
 # Expires the leases of a worker that has exited, so that other workers need not wait for them. `stopped` is true if the
 # worker was asked to stop. The next takeover of the range then does not count as a crash.
-LAPSE = Statement(
+EXPIRE_LEASES = Statement(
     sql="""
     WITH held AS MATERIALIZED (
         SELECT lease.id

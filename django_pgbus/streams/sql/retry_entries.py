@@ -6,7 +6,7 @@ from django_pgbus.streams.log_statement import LogStatement
 # Claims retry entries that are due. An entry with a key is claimed only if it is the first of its key and no lower
 # leased range has that key. The subquery `earlier` is written so that only the key index can serve it. With another
 # index, it would scan all of the group's retry entries for each candidate.
-CLAIM_EXCEPTIONS = Statement(
+CLAIM_RETRY_ENTRIES = Statement(
     sql="""
     WITH due AS MATERIALIZED (
         SELECT exception.id
@@ -49,7 +49,7 @@ CLAIM_EXCEPTIONS = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# Like CLAIM_EXCEPTIONS, but only for the given keys. CLAIM_EXCEPTIONS scans past every entry that waits behind the
+# Like CLAIM_RETRY_ENTRIES, but only for the given keys. CLAIM_RETRY_ENTRIES scans past every entry that waits behind the
 # first of its key, so using it to work through all waiting entries of one key would take quadratic time.
 CLAIM_NEXT_OF_KEYS = Statement(
     sql="""
@@ -93,7 +93,7 @@ CLAIM_NEXT_OF_KEYS = Statement(
     """,
     locks=("stream_exceptions",),
 )
-READ_EXCEPTION = LogStatement(
+READ_RETRY_ENTRY = LogStatement(
     sql="""
     SELECT exception.position,
            (extract(epoch FROM coalesce(exception.appended_at, entry.appended_at)) * 1000000)::bigint,
@@ -105,7 +105,7 @@ READ_EXCEPTION = LogStatement(
 )
 # Releases claimed retry entries after the connection broke while the worker was committing their outcome. If a row is
 # locked, that commit is still in progress, so the row is skipped. If the commit then fails, the lease expires.
-RELEASE_EXCEPTIONS = Statement(
+RELEASE_RETRY_ENTRIES = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
         SELECT exception.id
@@ -123,7 +123,7 @@ RELEASE_EXCEPTIONS = Statement(
     """,
     locks=("stream_exceptions",),
 )
-EXCEPTION_BEGINS = Statement(
+BEGIN_RETRY = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions
     SET attempts = attempts + 1
@@ -132,7 +132,7 @@ EXCEPTION_BEGINS = Statement(
     """,
     locks=("stream_exceptions",),
 )
-EXCEPTION_DONE = Statement(
+COMPLETE_RETRY = Statement(
     sql="""
     DELETE FROM pgbus_stream_exceptions
     WHERE id = %(id)s::bigint
@@ -140,7 +140,7 @@ EXCEPTION_DONE = Statement(
     """,
     locks=("stream_exceptions",),
 )
-EXCEPTION_FAILED = Statement(
+RESCHEDULE_RETRY = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions
     SET status = 'ready',
@@ -156,7 +156,7 @@ EXCEPTION_FAILED = Statement(
     locks=("stream_exceptions",),
 )
 # Turns a retry entry into a dead letter. It stores a copy of the payload, because retention may now drop the original.
-EXCEPTION_DIED = Statement(
+DEAD_LETTER_RETRY = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions AS exception
     SET status = 'dead',

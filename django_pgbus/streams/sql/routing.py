@@ -65,7 +65,7 @@ ROUTE = Statement(
     RETURNING queue, priority, position
     """
 )
-NOTE_ROUTED = Statement(
+RECORD_ROUTED = Statement(
     sql="""
     INSERT INTO pgbus_stream_routed (group_id, position)
     SELECT %(group)s::bigint, routed.position
@@ -74,7 +74,7 @@ NOTE_ROUTED = Statement(
 )
 # Advances the cursor of a routing group. The group may still have ranges or retry entries from before `route_to` was
 # added. In that case `committed` stays where it is until they have been routed too.
-MOVE_MARK = Statement(
+ADVANCE_CURSOR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors
     SET claimed = %(mark)s::bigint,
@@ -96,7 +96,7 @@ MOVE_MARK = Statement(
 )
 # Deletes the records of routed entries that the cursor has passed. During a deployment, a worker without `route_to` may
 # still hold a range below the cursor. The records for that range are kept, so that the worker skips those entries.
-FORGET_ROUTED = Statement(
+PURGE_ROUTED = Statement(
     sql="""
     DELETE FROM pgbus_stream_routed
     WHERE group_id = %(group)s::bigint

@@ -27,7 +27,7 @@ from django.db import transaction
 from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
-from django_pgbus.postgres.keys import stored, why_unusable
+from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.batching import finish, hooks
@@ -106,7 +106,7 @@ class Batch:
     ) -> None:
         if not isinstance(description, str):
             raise TypeError(f"The description of a batch must be a string, got {type(description).__name__}.")
-        if key is not None and (problem := why_unusable(key)):
+        if key is not None and (problem := key_problem(key)):
             raise InvalidKey(f"The key of the batch {problem}.")
         if on_conflict not in ON_CONFLICT:
             raise ValueError(
@@ -221,7 +221,7 @@ class Batch:
         self.refused = block.refused = refusals.not_unique("The batch was not created", opened)
         if self._on_conflict == "reject":
             raise self.refused
-        refusals.announce(f"The batch {self.description[:100]!r}", opened, self._on_conflict)
+        refusals.report_dropped(f"The batch {self.description[:100]!r}", opened, self._on_conflict)
 
     def _reopen(self, id: int, block: Block) -> bool:
         """
@@ -240,7 +240,7 @@ class Batch:
                 f"Batch {id} was already stored by an earlier attempt, although its block appeared to fail. "
                 f"Use Batch.get({id}) to check its progress or add jobs."
             )
-        if finish.open_again(id):
+        if finish.reopen(id):
             return True
         if sql.FIND.row(id=id) is not None:
             raise BatchFinished(f"Batch {id} has finished, so no jobs can be added to it.")
@@ -361,7 +361,7 @@ class Batch:
 
     def progress(self) -> Progress:
         """Return the batch's job counts, using one cheap query. Raises BatchDoesNotExist if it is not stored."""
-        found = counts.standing([self.id]) if self.id is not None else []
+        found = counts.totals([self.id]) if self.id is not None else []
         if not found:
             why = f" {self.refused}" if self.refused else ""
             raise BatchDoesNotExist(f"There is no batch {self.id}." if self.id else f"The batch is not stored.{why}")
@@ -386,12 +386,12 @@ async def acurrent_batch() -> Batch | None:
     return await sync_to_async(current_batch, thread_sensitive=True)()
 
 
-def _reject_or_drop(one: BufferedJob, outcome: outcomes.Entered) -> None:
+def _reject_or_drop(one: BufferedJob, outcome: outcomes.AdmissionResult) -> None:
     error = refusals.enqueue_error(one.work, outcome)
     policy = refusals.policy_of(one.work.constraints, outcome)
     if policy in {"reject", "raise"}:
         raise error
-    refusals.announce(one.work.task, outcome, policy)
+    refusals.report_dropped(one.work.task, outcome, policy)
     results.drop(one.result, error)
 
 

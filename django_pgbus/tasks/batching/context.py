@@ -23,7 +23,7 @@ from django_pgbus.tasks import outcomes, results
 from django_pgbus.tasks.batching import finish
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.payload import Payload
-from django_pgbus.tasks.sql import GIVE_IDS, SERVER
+from django_pgbus.tasks.sql import ALLOCATE_IDS, SERVER
 
 current: ContextVar[Block | None] = ContextVar("pgbus_block", default=None)
 
@@ -32,7 +32,7 @@ current: ContextVar[Block | None] = ContextVar("pgbus_block", default=None)
 class BufferedJob:
     """A job that was enqueued in an `async with` block and will be stored when the block ends."""
 
-    work: outcomes.NewWork
+    work: outcomes.NewJob
     result: AnyTaskResult
     sender: type
     server: str  # identifies the database server that issued the job's id
@@ -83,7 +83,7 @@ class Block:
         """Open a transaction in which an `on_commit` hook adds jobs. Raises BatchFinished if the batch has ended."""
         assert self.id is not None
         with transaction.atomic(using=database()):
-            if not finish.open_again(self.id):
+            if not finish.reopen(self.id):
                 raise BatchFinished(
                     f"An on_commit hook cannot add jobs to batch {self.id}: the batch has ended or was rolled back. "
                     "Enqueue them directly in the batch's block."
@@ -135,7 +135,7 @@ class Block:
         connection: Any = self._connection
         return bool(connection.needs_rollback) or self.has_failed
 
-    def check(self, works: Sequence[outcomes.NewWork]) -> None:
+    def check(self, works: Sequence[outcomes.NewJob]) -> None:
         """Raise BatchError if a job needs the uniqueness key that its own batch holds, since it could never run."""
         for work in works:
             key = work.constraints.unique
@@ -146,11 +146,11 @@ class Block:
                 )
 
     def buffer(
-        self, task: AnyTask, works: Sequence[outcomes.NewWork], arguments: Sequence[Payload], alias: str, sender: type
+        self, task: AnyTask, works: Sequence[outcomes.NewJob], arguments: Sequence[Payload], alias: str, sender: type
     ) -> list[AnyTaskResult] | None:
         """Reserve ids for jobs, buffer the jobs and return their results. Return None if the block has already ended."""
         jobs = []
-        for work, given, (id, at, server) in zip(works, arguments, GIVE_IDS.tuples(count=len(works)), strict=True):
+        for work, given, (id, at, server) in zip(works, arguments, ALLOCATE_IDS.tuples(count=len(works)), strict=True):
             result = results.fresh(task, outcomes.Enqueued(id, at), given, alias)
             jobs.append(BufferedJob(work=replace(work, id=id), result=result, sender=sender, server=server))
         with self._lock:

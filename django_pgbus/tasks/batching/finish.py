@@ -23,7 +23,7 @@ from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.keys import shown, stored
 from django_pgbus.queues import delayed
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.outcomes import HeldElsewhere
+from django_pgbus.tasks.outcomes import KeyConflict
 from django_pgbus.uniqueness import keys
 
 # How often one call of `finish` checks its batches. A periodic sweep finishes any that are left.
@@ -52,7 +52,7 @@ class NewBatch:
     key: str | None = None
 
 
-def open_batch(new: NewBatch) -> int | HeldElsewhere:
+def open_batch(new: NewBatch) -> int | KeyConflict:
     """
     Store a batch in the caller's transaction and return its id.
 
@@ -69,7 +69,7 @@ def open_batch(new: NewBatch) -> int | HeldElsewhere:
         if new.key is None or keys.hold(stored(new.key), shown(new.key), id):
             return id
         transaction.set_rollback(True, using=database())
-    return HeldElsewhere(key=new.key, holder=keys.holders([stored(new.key)]).get(stored(new.key)))
+    return KeyConflict(key=new.key, holder=keys.holders([stored(new.key)]).get(stored(new.key)))
 
 
 def _as_stored(callback: Callback) -> dict[str, Any]:
@@ -83,13 +83,13 @@ def _as_stored(callback: Callback) -> dict[str, Any]:
     return {**asdict(callback), tracing.KEY: headers} if headers else asdict(callback)
 
 
-def open_again(id: int) -> bool:
+def reopen(id: int) -> bool:
     """
     Prevent a batch from finishing until the caller's transaction ends. Return False if it is finished or deleted.
 
     This waits only for a transaction that is currently finishing the batch. Locks: batches (shared).
     """
-    return bool(sql.OPEN_AGAIN.tuples(id=id))
+    return bool(sql.REOPEN.tuples(id=id))
 
 
 def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
@@ -104,9 +104,9 @@ def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
     pending_ids = set(ids)
     finished, freed = 0, []
     for _ in range(MAX_ROUNDS):
-        unfinished = [one for one in counts.standing(pending_ids) if one.finished_at is None] if pending_ids else []
+        unfinished = [one for one in counts.totals(pending_ids) if one.finished_at is None] if pending_ids else []
         ended = [one.id for one in unfinished if not one.outstanding]
-        to_merge = [one.id for one in unfinished if one.outstanding and one.rows > counts.MANY_ROWS]
+        to_merge = [one.id for one in unfinished if one.outstanding and one.rows > counts.FOLD_THRESHOLD_ROWS]
         if not (ended or to_merge):
             break
         locked = False
@@ -195,11 +195,11 @@ def count_lost(ids: Iterable[int]) -> list[int]:
     Jobs go missing only through manual SQL or a partial restore. Each batch is checked again under its lock, in a second
     statement. Locks: batches (skipping).
     """
-    suspected = counts.deserted(sorted(ids))
+    suspected = counts.missing_members(sorted(ids))
 
     def transition(id: int) -> int:
         with _read_committed():
-            missing = counts.deserted(counts.lock_unfinished([id]))
+            missing = counts.missing_members(counts.lock_unfinished([id]))
             counts.lost(missing)
             return missing.get(id, 0)
 

@@ -28,7 +28,7 @@ from django_pgbus.tasks.task import PgbusTask, unchecked
 # The time allowed from the end of a batch's `with` block to the end of its last on_commit hook.
 HOOKS_TIMEOUT: Final = timedelta(minutes=10)
 
-Hook = Callable[[], Any]
+CommitHook = Callable[[], Any]
 
 
 def hook_counts() -> dict[str, int]:
@@ -66,7 +66,7 @@ class _PendingHooks:
         self._count = count
         self._placeholder = _store_placeholder(block, queue) if count and block.id is not None else None
 
-    def wrap(self, hook: Hook, *, robust: bool, counted: bool) -> Hook:
+    def wrap(self, hook: CommitHook, *, robust: bool, counted: bool) -> CommitHook:
         def run_in_batch() -> None:
             block = self._block.for_hook()
             token = current.set(block)
@@ -106,7 +106,7 @@ class _PendingHooks:
 
 
 def _store_placeholder(block: Block, queue: str | None) -> int:
-    work = outcomes.NewWork(
+    work = outcomes.NewJob(
         task=hooks_not_completed.module_path,
         payload=encode([block.id], {}),
         queue=queue or DEFAULT_TASK_QUEUE_NAME,
@@ -145,7 +145,7 @@ def hooks_not_completed(batch_id: int) -> None:
     )
 
 
-def _is_internal(hook: Hook) -> bool:
+def _is_internal(hook: CommitHook) -> bool:
     """Return whether pgbus registered a hook for itself, as opposed to `partial(enqueue_many, ...)` and the like."""
     function = getattr(hook, "func", hook)
     is_ours = str(getattr(function, "__module__", "")).startswith("django_pgbus.")

@@ -20,9 +20,9 @@ from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.batching.context import Block, joined
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
-from django_pgbus.tasks.constraints import NONE, Constraints, bind, declares_any
+from django_pgbus.tasks.constraints import NO_CONSTRAINTS, Constraints, bind, declares_any
 from django_pgbus.tasks.enqueueing import refusals
-from django_pgbus.tasks.listeners import is_heard
+from django_pgbus.tasks.listeners import has_effect
 from django_pgbus.tasks.payload import Payload
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
@@ -35,9 +35,9 @@ LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
 def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:
     """Store one job and return its result. Raises JobNotUnique or ConcurrencyLimitExceeded if the job is rejected."""
     if joined() is None and not declares_any(task):  # The common case: no batch, no uniqueness key and no limit.
-        enqueued = lifecycle.enqueue(_new_work(backend, task, path, payload.text))
+        enqueued = lifecycle.enqueue(_new_job(backend, task, path, payload.text))
         result = results.fresh(task, enqueued, payload, backend.alias)
-        if is_heard(task_enqueued, logging.DEBUG):
+        if has_effect(task_enqueued, logging.DEBUG):
             task_enqueued.send(type(backend), task_result=result)
         return result
     outcome = store_many(backend, task, path, [payload])[0]
@@ -77,7 +77,7 @@ def insert(
     buffering = block is not None and block.buffers and not block.ended
     if not declares_any(task) and not buffering:
         return _insert_plain(backend, task, path, payloads, batch)
-    works = [_new_work(backend, task, path, one.text, bind(task, one.args, one.kwargs), batch) for one in payloads]
+    works = [_new_job(backend, task, path, one.text, bind(task, one.args, one.kwargs), batch) for one in payloads]
     if block is not None:
         block.check(works)
         if (
@@ -97,16 +97,16 @@ def _insert_plain(
     backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload], batch: int | None
 ) -> list[ResultOrError]:
     """Insert jobs that have no uniqueness key and no limit, so that none of them can be rejected."""
-    rows = lifecycle.enqueue_many(_new_work(backend, task, path, "", batch=batch), [one.text for one in payloads])
+    rows = lifecycle.enqueue_many(_new_job(backend, task, path, "", batch=batch), [one.text for one in payloads])
     stored = [results.fresh(task, row, payload, backend.alias) for row, payload in zip(rows, payloads, strict=True)]
-    if is_heard(task_enqueued, logging.DEBUG):
+    if has_effect(task_enqueued, logging.DEBUG):
         for result in stored:
             task_enqueued.send(type(backend), task_result=result)
     return list(stored)
 
 
 def _result_of_admission(
-    backend: BaseTaskBackend, task: AnyTask, work: outcomes.NewWork, outcome: outcomes.Entered, payload: Payload
+    backend: BaseTaskBackend, task: AnyTask, work: outcomes.NewJob, outcome: outcomes.AdmissionResult, payload: Payload
 ) -> ResultOrError:
     """
     Return the result of a unique or limited job, applying `on_conflict` if the job was rejected.
@@ -122,21 +122,21 @@ def _result_of_admission(
     policy = refusals.policy_of(work.constraints, outcome)
     if policy in {"reject", "raise"}:
         return error
-    refusals.announce(work.task, outcome, policy)
+    refusals.report_dropped(work.task, outcome, policy)
     if isinstance(error, JobNotUnique) and (found := lifecycle.find(int(error.holder or 0))):
         return results.stored(found, backend.alias)
     return results.dropped(task, payload, backend.alias, error)
 
 
-def _new_work(
+def _new_job(
     backend: BaseTaskBackend,
     task: AnyTask,
     path: str,
     payload: str,
-    constraints: Constraints = NONE,
+    constraints: Constraints = NO_CONSTRAINTS,
     batch: int | None = None,
-) -> outcomes.NewWork:
-    return outcomes.NewWork(
+) -> outcomes.NewJob:
+    return outcomes.NewJob(
         task=path,
         payload=payload,
         queue=task.queue_name,

@@ -20,7 +20,7 @@ MAX_MEMBERS: Final = 15  # the most sub-exceptions copied per exception group; P
 MAX_NOTES: Final = 20
 
 
-def stand_in(error: BaseException, rewrite: Callable[[str], str], skipped: tuple[str, ...] = ()) -> Exception:
+def rewritten_copy(error: BaseException, rewrite: Callable[[str], str], skipped: tuple[str, ...] = ()) -> Exception:
     """Return a copy of `error` whose messages went through `rewrite`. Leading frames in `skipped` modules are omitted."""
     seen: set[int] = set()
 

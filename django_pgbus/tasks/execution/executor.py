@@ -4,7 +4,7 @@ Run one claimed job and return its outcome.
     check attempts -> import the function -> decode the arguments -> call -> outcome
 
 A failure in any step fails this attempt, with a readable reason, and does not affect other jobs. The outcome is a value
-such as `Success`, `PutOff` (run again later) or `GaveUp` (dead letter), which another thread of the worker, the
+such as `Success`, `Rescheduled` (run again later) or `DeadLettered` (dead letter), which another thread of the worker, the
 completer, writes to the database.
 """
 
@@ -26,23 +26,23 @@ from django.db import DatabaseError, OperationalError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.postgres.cleanup import as_it_was
+from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle, tracing
 from django_pgbus.tasks.batching import batch
 from django_pgbus.tasks.execution import backoff, scope, sentry, sync_calls, unstorable
 from django_pgbus.tasks.execution.awaiting import await_uncancelled, await_while_leased, await_with_timeout
-from django_pgbus.tasks.execution.failures import Described, Scrub, describe, path_of, while_handling
+from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe, path_of, while_handling
 from django_pgbus.tasks.execution.reporting import (
-    announce,
     asend_safely,
     report_dead_letter,
+    report_error,
     report_failed_attempt,
     send_safely,
 )
 from django_pgbus.tasks.execution.run_outcomes import (
-    Done,
+    Committed,
     HandBack,
     Outcome,
     Superseded,
@@ -53,47 +53,49 @@ from django_pgbus.tasks.execution.run_outcomes import (
 )
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
 from django_pgbus.tasks.execution.running_result import history
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
-__all__ = ["NOT_NOW", "Done", "Executor", "HandBack", "Outcome", "Run", "Superseded", "announce"]
+__all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
 
 # A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
 _OWN_MODULES: Final = (__name__, await_with_timeout.__module__, asend_safely.__module__)
 
 MAX_CONFLICT_TRIES: Final = 3
 # Seconds to delay a job that could not start for a reason outside the job, such as a database error.
-NOT_NOW: Final = 5.0
+START_RETRY_SECONDS: Final = 5.0
 
 
 class Executor:
     """Runs the jobs of one worker. It keeps no per-job state, so all job threads share it."""
 
-    def __init__(self, *, worker: str, watch: Watch, armed: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, *, worker: str, watch: TimeoutWatch, armed: Callable[[], None] = lambda: None) -> None:
         self._worker = worker
         self._watch = watch
         self._on_armed = armed  # called when a run with a timeout begins
 
     # --- running ---------------------------------------------------------------------------------------
 
-    def prepare(self, delivery: Delivery) -> Run | Outcome:
-        """Load the job's function and decode its arguments. Return a `Run`, or the outcome if the job cannot run."""
+    def prepare(self, delivery: Delivery) -> JobRun | Outcome:
+        """Load the job's function and decode its arguments. Return a `JobRun`, or the outcome if the job cannot run."""
         limit = get_settings().MAX_ATTEMPTS
         try:
             runnable = load(delivery)
         except BaseException as error:
             if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
                 return exhausted
-            return self._failed_before_call(Run(self, delivery, Call(delivery, None, time.monotonic())), error, limit)
+            return self._failed_before_call(
+                JobRun(self, delivery, Call(delivery, None, time.monotonic())), error, limit
+            )
         limit = runnable.policy.max_attempts
         if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
             return exhausted
         call = Call(delivery, runnable, time.monotonic())
-        run = Run(self, delivery, call)
+        run = JobRun(self, delivery, call)
         try:
             if delivery.not_picked_up is not None:
                 if is_server_trouble(delivery.not_picked_up):
-                    return self.not_now(run, "pick-up", delivery.not_picked_up)
+                    return self.snooze_unstarted(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
             # Raises if the stored uniqueness key or limit is unreadable. It was not enforced then, so the job must not
@@ -105,7 +107,7 @@ class Executor:
         delivery.started = True
         return run
 
-    def run(self, run: Run) -> Outcome:
+    def run(self, run: JobRun) -> Outcome:
         """Call a sync function and return the outcome."""
         if (outcome := outcome_if_skipped(run.delivery)) is not None:
             return outcome
@@ -114,12 +116,12 @@ class Executor:
         with tracing.running_delivery(run.delivery) as trace:
             return record_for_tracing(trace, self._run(run))
 
-    def _run(self, run: Run) -> Outcome:
+    def _run(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
         if run.delivery.batch is not None:
             batch.running.set(run.delivery.batch)
         runnable.enter(call)
-        send_safely(runnable.begins, call)
+        send_safely(runnable.send_started, call)
         call.began = time.monotonic()
         try:
             if runnable.policy.transactional:
@@ -132,7 +134,7 @@ class Executor:
             return self._outcome_of_exception(run, error)
         return self._succeeded(run, value, encoded)
 
-    async def arun(self, run: Run) -> Outcome:
+    async def arun(self, run: JobRun) -> Outcome:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
         if (outcome := outcome_if_skipped(run.delivery)) is not None:
             return outcome
@@ -141,13 +143,13 @@ class Executor:
         with tracing.running_delivery(run.delivery) as trace:
             return record_for_tracing(trace, await self._arun(run))
 
-    async def _arun(self, run: Run) -> Outcome:
+    async def _arun(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
         if run.delivery.batch is not None:
             batch.running.set(run.delivery.batch)
         runnable.enter(call)
         try:
-            await asend_safely(runnable.abegins(call))
+            await asend_safely(runnable.asend_started(call))
             value = await self._acall(run)
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
@@ -158,12 +160,12 @@ class Executor:
             return await await_uncancelled(sync_to_async(self._outcome_of_exception)(run, error))
         ended = time.monotonic()
         with contextlib.suppress(asyncio.CancelledError):
-            await asend_safely(runnable.asucceeds(call, value))
+            await asend_safely(runnable.asend_succeeded(call, value))
         return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
 
     # --- calling --------------------------------------------------------------------------------------
 
-    def _call(self, run: Run) -> Any:
+    def _call(self, run: JobRun) -> Any:
         runnable, call = run.runnable, run.call
         positional, timeout = runnable.positional(call), runnable.policy.timeout
         if timeout is None and run.delivery.constraints is None:
@@ -180,20 +182,20 @@ class Executor:
                 self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
                 raise
 
-    async def _acall(self, run: Run) -> Any:
+    async def _acall(self, run: JobRun) -> Any:
         runnable, call = run.runnable, run.call
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
-        calls = sync_calls.noted()
+        calls = sync_calls.start_recording()
         with self._watch.awaiting(run.delivery, timeout, self._on_armed):
             async with scope.stoppable(timeout):
                 try:
                     return await await_with_timeout(timeout, runnable.func(*positional, **call.kwargs))
                 finally:
                     if calls:
-                        await await_uncancelled(sync_calls.ended(calls))
+                        await await_uncancelled(sync_calls.wait_for_running(calls))
 
-    def _await_returned(self, run: Run, coroutine: Awaitable[Any]) -> Any:
+    def _await_returned(self, run: JobRun, coroutine: Awaitable[Any]) -> Any:
         """
         Await a coroutine that a sync function returned. A sync decorator on an async function does that.
 
@@ -206,7 +208,7 @@ class Executor:
                 run.delivery, await_with_timeout(remaining, coroutine, declared=timeout)
             )
 
-    def _run_transactional(self, run: Run) -> Outcome:
+    def _run_transactional(self, run: JobRun) -> Outcome:
         """
         Call the function and archive its job in one transaction, so that its writes happen at most once.
 
@@ -218,7 +220,7 @@ class Executor:
             try:
                 with contextlib.ExitStack() as hooks, transaction.atomic(using=database()):
                     transaction.on_commit(partial(self._on_commit, run, committed, hooks), using=database())
-                    with as_it_was(database()):
+                    with restore_connections(database()):
                         value = self._call(run)
                         if type(value) is CoroutineType:
                             value = self._await_returned(run, value)
@@ -230,7 +232,7 @@ class Executor:
                     run.delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
             except BaseException as error:
                 if committed.is_set():
-                    announce(f"on_commit() of {run.delivery.task}", describe(error, scrub=_scrub_of(run)).exc_info)
+                    report_error(f"on_commit() of {run.delivery.task}", describe(error, scrub=_scrub_of(run)).exc_info)
                     break
                 if not isinstance(error, OperationalError):
                     raise
@@ -241,15 +243,15 @@ class Executor:
                     break
                 raise
             break
-        send_safely(run.runnable.succeeds, run.call, value)
-        return Done(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+        send_safely(run.runnable.send_succeeded, run.call, value)
+        return Committed(delivery=run.delivery, ran_for=time.monotonic() - run.began)
 
-    def _on_commit(self, run: Run, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
+    def _on_commit(self, run: JobRun, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
         """Record the commit, and restart the timeout for the task's on_commit hooks, which run after this one."""
         committed.set()
         hooks.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._on_armed))
 
-    def _reload_arguments(self, run: Run) -> None:
+    def _reload_arguments(self, run: JobRun) -> None:
         """Decode the arguments again for a rerun after a rollback, because the function may have mutated them."""
         run.delivery.ended = False
         run.call.subject = None
@@ -257,7 +259,7 @@ class Executor:
         run.runnable.enter(run.call)
 
     @staticmethod
-    def _settled_before(run: Run) -> bool:
+    def _settled_before(run: JobRun) -> bool:
         for _ in range(10):
             connections[database()].close()
             try:
@@ -268,19 +270,19 @@ class Executor:
 
     # --- outcomes -------------------------------------------------------------------------------------
 
-    def _succeeded(self, run: Run, value: Any, encoded: str) -> Outcome:
+    def _succeeded(self, run: JobRun, value: Any, encoded: str) -> Outcome:
         ended = time.monotonic()
-        send_safely(run.runnable.succeeds, run.call, value)
+        send_safely(run.runnable.send_succeeded, run.call, value)
         return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
 
-    def _outcome_of_exception(self, run: Run, error: BaseException) -> Outcome:
+    def _outcome_of_exception(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome of a run that raised."""
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, Snooze):
             ended = time.monotonic()
             send_safely(signals.task_snoozed.send_robust, sender=type(self), delivery=run.delivery, delay=error.seconds)
-            return PutOff(
+            return Rescheduled(
                 delivery=run.delivery,
                 delay=error.seconds,
                 reason="snoozed",
@@ -292,14 +294,14 @@ class Executor:
             send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
         return self._failed(run, error, run.runnable.policy.max_attempts)
 
-    def _failed_before_call(self, run: Run, error: BaseException, limit: int) -> Outcome:
+    def _failed_before_call(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
         """Return the outcome of an attempt that failed before its function could be called."""
         if not tracing.hooks:
             return self._failed(run, error, limit)
         with tracing.running_delivery(run.delivery) as trace:
             return record_for_tracing(trace, self._failed(run, error, limit))
 
-    def _failed(self, run: Run, error: BaseException, limit: int) -> Outcome:
+    def _failed(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
         """Return a retry or a dead letter for a failed attempt, even if handling the failure raises too."""
         try:
             scrub = _scrub_of(run)
@@ -308,10 +310,12 @@ class Executor:
             return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure, limit))
         except BaseException as second_error:
             # Formatting an exception or an argument runs the project's code, which may raise.
-            announce("handling of a failed attempt", second_error)
+            report_error("handling of a failed attempt", second_error)
             return self._failed_with_defaults(run, error)
 
-    def _retry_or_dead_letter(self, run: Run, error: BaseException, failure: Described, limit: int) -> Outcome:
+    def _retry_or_dead_letter(
+        self, run: JobRun, error: BaseException, failure: FailureDescription, limit: int
+    ) -> Outcome:
         """Choose between a retry and a dead letter using the job's backoff function, and send the signals."""
         ended = time.monotonic()
         delivery, runnable, call = run.delivery, run.call.runnable, run.call
@@ -328,7 +332,7 @@ class Executor:
             report_dead_letter(type(self), call, error, failure, reason)
         return outcome_of_failure(run.call, self._error_entry(run, error, failure.traceback), delay, reason, ended)
 
-    def _failed_with_defaults(self, run: Run, error: BaseException) -> Outcome:
+    def _failed_with_defaults(self, run: JobRun, error: BaseException) -> Outcome:
         """Choose between a retry and a dead letter using the default backoff. This runs no project code."""
         delivery, runnable = run.delivery, run.call.runnable
         limit = runnable.policy.max_attempts if runnable is not None else get_settings().MAX_ATTEMPTS
@@ -341,20 +345,20 @@ class Executor:
             )
         return outcome_of_failure(run.call, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
 
-    def not_now(self, run: Run, part: str, error: Exception) -> Outcome:
+    def snooze_unstarted(self, run: JobRun, part: str, error: Exception) -> Outcome:
         """Log that the worker step `part` could not start the job. Snooze the job so that it is not reclaimed at once."""
-        announce(part, error)
-        return self._outcome_of_exception(run, Snooze(NOT_NOW))
+        report_error(part, error)
+        return self._outcome_of_exception(run, Snooze(START_RETRY_SECONDS))
 
-    def without_outcome(self, run: Run, error: BaseException) -> Outcome:
+    def outcome_after_internal_error(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome for a run in which `error` escaped the normal error handling."""
-        announce("end of a run", error)
+        report_error("end of a run", error)
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         return outcome_if_cancelled(run.call) or self._failed_with_defaults(run, error)
 
     @staticmethod
-    def _retry_delay(run: Run, error: BaseException) -> float | None:
+    def _retry_delay(run: JobRun, error: BaseException) -> float | None:
         runnable = run.call.runnable
         declared = runnable.policy.backoff if runnable is not None else None
         failures = run.delivery.attempts
@@ -362,10 +366,10 @@ class Executor:
             subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
             return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=_scrub_of(run))
         except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
-            announce(signals.RECEIVER, receiver_error)
+            report_error(signals.RECEIVER, receiver_error)
             return backoff.default_delay(failures)
 
-    def _outcome_if_exhausted(self, delivery: Delivery, limit: int) -> GaveUp | None:
+    def _outcome_if_exhausted(self, delivery: Delivery, limit: int) -> DeadLettered | None:
         """Return a dead-letter outcome if the job has already used all its attempts, otherwise None."""
         if delivery.attempts <= limit:
             return None
@@ -381,11 +385,11 @@ class Executor:
                 exc_info=None,
                 logged=False,
             )
-        return GaveUp(
+        return DeadLettered(
             delivery=delivery, reason="exhausted", error=None, ran_for=0.0, ended=time.monotonic(), not_run=True
         )
 
-    def _error_entry(self, run: Run, error: BaseException, text: str) -> dict[str, Any]:
+    def _error_entry(self, run: JobRun, error: BaseException, text: str) -> dict[str, Any]:
         return {
             "exception": path_of(error),
             "traceback": text,
@@ -395,7 +399,7 @@ class Executor:
 
 
 @dataclass(slots=True)
-class Run:
+class JobRun:
     """A job that is ready to be called."""
 
     executor: Executor
@@ -421,10 +425,10 @@ class Run:
         try:
             return scope.fresh_context().run(self.executor.run, self)
         except BaseException as error:  # A late timeout, or a bug in the executor, must not end the thread.
-            return self.executor.without_outcome(self, error)
+            return self.executor.outcome_after_internal_error(self, error)
 
 
-def _encoded(run: Run, value: Any) -> str:
+def _encoded(run: JobRun, value: Any) -> str:
     """Return the return value as JSON. If it cannot be stored, raise InvalidPayload and prevent a retry."""
     try:
         return run.runnable.encoded(value)
@@ -435,7 +439,7 @@ def _encoded(run: Run, value: Any) -> str:
     raise problem
 
 
-def _archived(run: Run, success: Success) -> bool:
+def _archived(run: JobRun, success: Success) -> bool:
     """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `_encoded`."""
     try:
         return bool(lifecycle.succeed([success], success.ended))
@@ -446,7 +450,7 @@ def _archived(run: Run, success: Success) -> bool:
         raise unstorable.refused_result(error) from None
 
 
-def _scrub_of(run: Run) -> Scrub | None:
+def _scrub_of(run: JobRun) -> Scrub | None:
     """Return the function that masks the secrets of a run, or None if it declares none."""
     runnable = run.call.runnable
     return partial(runnable.scrubbed, call=run.call) if runnable is not None and runnable.policy.sensitive else None

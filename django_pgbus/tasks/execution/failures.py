@@ -9,19 +9,19 @@ from functools import cache, partial
 from typing import Final, TypeVar
 
 from django_pgbus.postgres.encoding import storable
-from django_pgbus.tasks.execution.exception_copy import own_frames, stand_in
+from django_pgbus.tasks.execution.exception_copy import own_frames, rewritten_copy
 
 T = TypeVar("T")
 Scrub = Callable[[str], str]
 
-TRACEBACK_BYTES: Final = 16 * 1024
+MAX_TRACEBACK_BYTES: Final = 16 * 1024
 MAX_PATH_BYTES: Final = 500
 # Size limits for each exception message in a traceback. They are tried in order until the traceback is small enough.
 MESSAGE_BYTES: Final = (8000, 2000, 300)
 
 
 @dataclass(frozen=True, slots=True)
-class Described:
+class FailureDescription:
     """
     A failure in the form in which it is stored and logged.
 
@@ -34,7 +34,7 @@ class Described:
     exc_info: BaseException = field(repr=False, compare=False)
 
 
-def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) -> Described:
+def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) -> FailureDescription:
     """
     Describe a failure, omitting its leading frames in the `skipped` modules.
 
@@ -43,18 +43,18 @@ def describe(error: BaseException, *skipped: str, scrub: Scrub | None = None) ->
     """
     if scrub is None:
         text = storable(_formatted(error, skipped))
-        if len(text.encode()) <= TRACEBACK_BYTES:
-            return Described(path_of(error), text, error)
+        if len(text.encode()) <= MAX_TRACEBACK_BYTES:
+            return FailureDescription(path_of(error), text, error)
     mask: Scrub = str if scrub is None else cache(scrub)
     for limit in MESSAGE_BYTES:
-        copy = stand_in(error, partial(_message, mask, limit), skipped)
+        copy = rewritten_copy(error, partial(_message, mask, limit), skipped)
         # Mask the whole traceback too, because its source lines may contain a secret.
         text = storable(mask(_formatted(copy, ())))
-        if len(text.encode()) <= TRACEBACK_BYTES:
+        if len(text.encode()) <= MAX_TRACEBACK_BYTES:
             break
     # Keep more of the end, which has the innermost frames and the last message.
-    text = _shortened(text, TRACEBACK_BYTES, head=TRACEBACK_BYTES // 4)
-    return Described(path_of(error), text, error if scrub is None else copy)
+    text = _shortened(text, MAX_TRACEBACK_BYTES, head=MAX_TRACEBACK_BYTES // 4)
+    return FailureDescription(path_of(error), text, error if scrub is None else copy)
 
 
 def path_of(error: BaseException) -> str:

@@ -8,7 +8,7 @@ from django_pgbus.tasks.execution import sentry
 from django_pgbus.tasks.execution.failures import describe
 
 
-def announce(delivery: Delivery, error: BaseException, reason: str) -> None:
+def report_dead_letter(delivery: Delivery, error: BaseException, reason: str) -> None:
     """Send `task_dead_lettered`. `error` is not masked, so it must not quote the job's arguments."""
     with sentry.reported_once(error, sentry.about_job(delivery)):
         signals.task_dead_lettered.send_robust(

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 # The environment variable that tags a job's subprocesses. Their descendants inherit it, so they can be found even after
 # their parent has exited.
-MARK: Final = "PGBUS_RUN"
+MARKER_VARIABLE: Final = "PGBUS_RUN"
 GRACE_SECONDS: Final = 2.0  # how long to wait after SIGTERM before sending SIGKILL
 KILL_WAIT_SECONDS: Final = 3.0  # how long to wait for the exit after SIGKILL; uninterruptible I/O can take longer
 POLL_SECONDS: Final = 0.02
@@ -32,11 +32,11 @@ class ProcessInfo(NamedTuple):
 
 
 def marked_environment(env: Mapping[Any, Any] | None, mark: str) -> Mapping[Any, Any] | None:
-    """Return Popen's `env` with MARK added. An `env` without PATH is minimal on purpose and is left unchanged."""
+    """Return Popen's `env` with MARKER_VARIABLE added. An `env` without PATH is minimal on purpose and is left unchanged."""
     full = _inherited_environment() if env is None else env
     if full is None or (env is not None and not any(name in ("PATH", b"PATH") for name in env)):
         return env
-    return {**{os.fsdecode(name): value for name, value in full.items()}, MARK: mark}
+    return {**{os.fsdecode(name): value for name, value in full.items()}, MARKER_VARIABLE: mark}
 
 
 def _inherited_environment() -> dict[str, str] | None:
@@ -67,9 +67,9 @@ def end(known: Mapping[int, float], marks: Iterable[str]) -> None:
     Send SIGTERM to processes and their descendants, then SIGKILL after a grace period, and wait until they exit.
 
     known: process ids, each with a monotonic time at which the process existed.
-    marks: values of MARK. Processes that have one of them in their environment are terminated too.
+    marks: values of MARKER_VARIABLE. Processes that have one of them in their environment are terminated too.
     """
-    entries = {f"{MARK}={mark}".encode() for mark in marks}
+    entries = {f"{MARKER_VARIABLE}={mark}".encode() for mark in marks}
     if not known and not entries:
         return
     table = _process_table()

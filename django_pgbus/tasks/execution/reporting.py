@@ -11,11 +11,11 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus import signals
 from django_pgbus.tasks.execution import sentry
-from django_pgbus.tasks.execution.failures import Described
+from django_pgbus.tasks.execution.failures import FailureDescription
 from django_pgbus.tasks.execution.runnable import Call
 
 
-def announce(part: str, error: BaseException) -> None:
+def report_error(part: str, error: BaseException) -> None:
     """Send `loop_failed` for an unexpected error in the worker step named `part`. Ignore errors from its receivers."""
     with contextlib.suppress(BaseException):
         signals.loop_failed.send_robust(sender=None, part=part, exception=error)
@@ -26,7 +26,7 @@ def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     try:
         return send(*args, **kwargs)
     except BaseException as error:  # send_robust() catches only Exception, not SystemExit.
-        announce(signals.RECEIVER, error)
+        report_error(signals.RECEIVER, error)
         return None
 
 
@@ -38,11 +38,11 @@ async def asend_safely(sending: Awaitable[None]) -> None:
         raise
     except BaseException as error:
         # Use a thread, because receivers may query the database.
-        await sync_to_async(announce)(signals.RECEIVER, error)
+        await sync_to_async(report_error)(signals.RECEIVER, error)
 
 
 def report_failed_attempt(
-    sender: type, call: Call, error: BaseException, failure: Described, delay: float | None
+    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None
 ) -> None:
     """Send `event_failed` for a handler, or `attempt_failed` for a task that will be retried after `delay` seconds."""
     arguments = {
@@ -58,12 +58,14 @@ def report_failed_attempt(
         send_safely(signals.attempt_failed.send_robust, sender=sender, **arguments)
 
 
-def report_dead_letter(sender: type, call: Call, error: BaseException, failure: Described, reason: str) -> None:
+def report_dead_letter(
+    sender: type, call: Call, error: BaseException, failure: FailureDescription, reason: str
+) -> None:
     """Send the signals for a job's final failure, so that it is logged once and reaches Sentry once."""
     delivery, runnable = call.delivery, call.runnable
     with sentry.reported_once(failure.exc_info, sentry.about_job(delivery)):
         report_failed_attempt(sender, call, error, failure, None)
-        logged_by_django = runnable is not None and bool(send_safely(runnable.gives_up, call))
+        logged_by_django = runnable is not None and bool(send_safely(runnable.send_final_failure, call))
         send_safely(
             signals.task_dead_lettered.send_robust,
             sender=sender,

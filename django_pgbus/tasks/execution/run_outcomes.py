@@ -10,11 +10,11 @@ from typing import Any
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.execution.runnable import Call
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Done:
+class Committed:
     """A transactional job succeeded. Its own transaction archived it, so there is nothing left to write."""
 
     delivery: Delivery
@@ -37,7 +37,7 @@ class HandBack:
     ran_for: float
 
 
-Outcome = HandBack | Success | PutOff | GaveUp | Done | Superseded
+Outcome = HandBack | Success | Rescheduled | DeadLettered | Committed | Superseded
 
 
 def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
@@ -61,28 +61,28 @@ def outcome_if_cancelled(call: Call) -> Superseded | HandBack | None:
 
 def outcome_of_failure(
     call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float
-) -> PutOff | GaveUp:
+) -> Rescheduled | DeadLettered:
     """Return a retry after `delay` seconds, or a dead letter if `delay` is None. `entry` is the error to store."""
     delivery, ran_for, error_json = call.delivery, ended - call.began, json.dumps(entry)
     if delay is None:
-        return GaveUp(delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
-    return PutOff(delivery=delivery, delay=delay, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+        return DeadLettered(delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+    return Rescheduled(delivery=delivery, delay=delay, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
 
 
 def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
     """Copy the outcome into the record that tracing hooks read, and return the outcome."""
     match outcome:
-        case Success() | Done():
+        case Success() | Committed():
             trace.outcome = "succeeded"
         case Superseded():
             trace.outcome = "superseded"
         case HandBack():
             trace.outcome = "handed_back"
-        case GaveUp():
+        case DeadLettered():
             trace.outcome = "dead"
-        case PutOff():
+        case Rescheduled():
             trace.outcome = "snoozed" if outcome.reason == "snoozed" else "failed"
-    if isinstance(outcome, (PutOff, GaveUp)) and outcome.error is not None:
+    if isinstance(outcome, (Rescheduled, DeadLettered)) and outcome.error is not None:
         entry = json.loads(outcome.error)
         trace.exception, trace.traceback = entry["exception"], entry["traceback"]
     return outcome

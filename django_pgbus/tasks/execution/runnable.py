@@ -34,7 +34,7 @@ from django_pgbus.tasks.compat import (
 )
 from django_pgbus.tasks.execution import running_result
 from django_pgbus.tasks.execution.current import current_job
-from django_pgbus.tasks.listeners import is_heard, only_django_listens
+from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
 from django_pgbus.tasks.policy import Policy, policy_of
@@ -86,10 +86,10 @@ class Runnable:
     def enter(self, call: Call) -> None:
         """Set the context variables that the function can read."""
 
-    def begins(self, call: Call) -> None:
+    def send_started(self, call: Call) -> None:
         """Send the signals for the start of the call."""
 
-    async def abegins(self, call: Call) -> None:
+    async def asend_started(self, call: Call) -> None:
         """Send the signals for the start of the call, from the event loop."""
 
     def encoded(self, value: Any) -> str:
@@ -97,16 +97,16 @@ class Runnable:
         _require_finished(value)
         return "null"
 
-    def succeeds(self, call: Call, value: Any) -> None:
+    def send_succeeded(self, call: Call, value: Any) -> None:
         """Send the signals for a successful call."""
 
-    async def asucceeds(self, call: Call, value: Any) -> None:
+    async def asend_succeeded(self, call: Call, value: Any) -> None:
         """Send the signals for a successful call, from the event loop."""
 
     def remember(self, call: Call, exception: str, text: str) -> None:
         """Record a failure on the call's TaskResult, if any. `exception` is the class path and `text` the traceback."""
 
-    def gives_up(self, call: Call) -> bool:
+    def send_final_failure(self, call: Call) -> bool:
         """Send the signals for the final failure, which is in sys.exc_info(). Return whether Django logs it."""
         return False
 
@@ -158,14 +158,14 @@ class RunnableTask(Runnable):
         """Set `current_job`, which functions such as current_slot() read."""
         current_job.set(call.delivery)
 
-    def begins(self, call: Call) -> None:
+    def send_started(self, call: Call) -> None:
         """Send Django's `task_started` signal."""
-        if is_heard(task_started, logging.INFO):
+        if has_effect(task_started, logging.INFO):
             task_started.send_robust(self._sender, task_result=self.subject_of(call))
 
-    async def abegins(self, call: Call) -> None:
+    async def asend_started(self, call: Call) -> None:
         """Send Django's `task_started` signal."""
-        if is_heard(task_started, logging.INFO):
+        if has_effect(task_started, logging.INFO):
             await _asend(task_started, self._sender, self.subject_of(call))
 
     def encoded(self, value: Any) -> str:
@@ -182,14 +182,14 @@ class RunnableTask(Runnable):
             )
         return text
 
-    def succeeds(self, call: Call, value: Any) -> None:
+    def send_succeeded(self, call: Call, value: Any) -> None:
         """Send Django's `task_finished` signal."""
-        if call.subject is not None or is_heard(task_finished, logging.INFO):
+        if call.subject is not None or has_effect(task_finished, logging.INFO):
             task_finished.send_robust(self._sender, task_result=self._finished(call, value))
 
-    async def asucceeds(self, call: Call, value: Any) -> None:
+    async def asend_succeeded(self, call: Call, value: Any) -> None:
         """Send Django's `task_finished` signal."""
-        if call.subject is not None or is_heard(task_finished, logging.INFO):
+        if call.subject is not None or has_effect(task_finished, logging.INFO):
             await _asend(task_finished, self._sender, self._finished(call, value))
 
     def remember(self, call: Call, exception: str, text: str) -> None:
@@ -197,7 +197,7 @@ class RunnableTask(Runnable):
         if (result := self.subject_of(call)) is not None:
             result.errors.append(TaskError(exception_class_path=exception, traceback=text))
 
-    def gives_up(self, call: Call) -> bool:
+    def send_final_failure(self, call: Call) -> bool:
         """Send Django's `task_finished` signal. Django's receiver logs the exception in sys.exc_info()."""
         if (result := self.subject_of(call)) is None:
             return False

@@ -55,7 +55,7 @@ class Scope:
         self._stoppers: list[threading.Thread] = []
 
     def mark(self) -> str:
-        """Return the value of the environment variable `programs.MARK` for a subprocess that starts now."""
+        """Return the value of the environment variable `programs.MARKER_VARIABLE` for a subprocess that starts now."""
         self._mark = self._mark or uuid.uuid4().hex
         return self._mark
 
@@ -124,7 +124,7 @@ class Scope:
             self._stoppers.append(stopper)
 
     def _cancel(self, statements: dict[Any, object]) -> None:
-        deadline, again = time.monotonic() + cancelling.CANCEL_FOR, 0.0
+        deadline, again = time.monotonic() + cancelling.MAX_CANCEL_SECONDS, 0.0
         while statements and (now := time.monotonic()) < deadline:
             for session, token in list(statements.items()):
                 with self.cancelling:
@@ -133,7 +133,7 @@ class Scope:
                     elif now >= again:
                         cancelling.cancel(session)
             if now >= again:
-                again = time.monotonic() + cancelling.CANCEL_AGAIN
+                again = time.monotonic() + cancelling.CANCEL_RETRY_SECONDS
             time.sleep(POLL_SECONDS)
 
 
@@ -147,21 +147,21 @@ class _ThreadState(threading.local):
     context = Context()  # Each job of this thread runs in a copy of this context.
 
 
-here: Final = _ThreadState()
+thread_state: Final = _ThreadState()
 of_async_job: Final[ContextVar[Scope | None]] = ContextVar("pgbus_scope", default=None)
 
 
 def current() -> Scope | None:
     """Return the `Scope` (subprocesses, statements and threads) of the job that is calling, or None outside a job."""
-    scope = of_async_job.get() or here.scope
-    if scope is None and here.runs_jobs:
-        scope = here.scope = Scope(threading.current_thread())
+    scope = of_async_job.get() or thread_state.scope
+    if scope is None and thread_state.runs_jobs:
+        scope = thread_state.scope = Scope(threading.current_thread())
     return scope
 
 
 def fresh_context() -> Context:
     """Return the context for a sync job: empty except for the cache backends of this thread."""
-    return here.context.copy()
+    return thread_state.context.copy()
 
 
 def stop() -> None:
@@ -172,7 +172,7 @@ def stop() -> None:
 
 def finish() -> None:
     """If this thread's job was stopped, wait until its subprocesses and SQL statements have ended."""
-    if (scope := here.scope) is not None:
+    if (scope := thread_state.scope) is not None:
         scope.finish()
 
 
@@ -199,12 +199,12 @@ async def stoppable(seconds: float | None) -> AsyncIterator[None]:
 
 def outside_job(call: Callable[[], T]) -> T:
     """Run `call` and return its result. Threads that it starts do not belong to any job."""
-    before, token = (here.scope, here.runs_jobs), of_async_job.set(None)
+    before, token = (thread_state.scope, thread_state.runs_jobs), of_async_job.set(None)
     try:
         _leave_job()
         return call()
     finally:
-        here.scope, here.runs_jobs = before
+        thread_state.scope, thread_state.runs_jobs = before
         of_async_job.reset(token)
 
 
@@ -219,14 +219,14 @@ def for_process(call: Callable[[], T]) -> T:
     """Run `call` and return its result. Subprocesses that it starts are not stopped with this thread's job."""
 
     def run() -> T:
-        here.scope = of_process()
+        thread_state.scope = of_process()
         return call()
 
     return outside_job(run)
 
 
 def _leave_job() -> None:
-    here.scope, here.runs_jobs = None, False
+    thread_state.scope, thread_state.runs_jobs = None, False
     of_async_job.set(None)
 
 

@@ -33,14 +33,14 @@ def track(loop: asyncio.AbstractEventLoop) -> None:
     loop.run_in_executor = run_in_executor  # type: ignore[method-assign, assignment]
 
 
-def noted() -> set[Future[Any]]:
+def start_recording() -> set[Future[Any]]:
     """Start recording the sync_to_async() calls made in this context, and return the live set of unfinished calls."""
     calls: set[Future[Any]] = set()
     _calls.set(calls)
     return calls
 
 
-async def ended(calls: Iterable[Future[Any]]) -> None:
+async def wait_for_running(calls: Iterable[Future[Any]]) -> None:
     """
     Wait for this job's sync_to_async() calls that have started, ignoring their errors.
 

@@ -2,8 +2,8 @@
 Stop a sync job that exceeds its timeout or loses its lease, by raising an exception in its thread.
 
 Python raises the exception at the thread's next bytecode, so a long C call is not interrupted. A job that is still running
-at its hard limit (the timeout plus `HARD_MARGIN`) can only be stopped by ending the process. The hard limits are also
-published to the supervisor, because a C call that holds the GIL blocks the thread that enforces them.
+at its hard limit (the timeout plus `HARD_MARGIN_SECONDS`) can only be stopped by ending the process. The hard limits are
+also published to the supervisor, because a C call that holds the GIL blocks the thread that enforces them.
 
 A timeout is a failed attempt, recorded as `TaskTimeout`. As after any other failure, the job is retried after its
 backoff, or becomes a dead letter if it has no attempts left. If the process had to be ended, the supervisor records the
@@ -23,17 +23,17 @@ from typing import Final, Protocol
 from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
 from django_pgbus.tasks.execution import scope
 
-HARD_MARGIN: Final = 10.0  # seconds between a job's timeout and its hard limit
+HARD_MARGIN_SECONDS: Final = 10.0  # seconds between a job's timeout and its hard limit
 EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it finds a stuck job
 
 
-class Held(Protocol):
+class LeasedWork(Protocol):
     """Work that a worker holds under a lease: a job, or consecutive stream entries that were claimed together."""
 
     superseded: bool
 
 
-class Limits(Protocol):
+class HardLimits(Protocol):
     """The shared memory from which the supervisor reads the hard limits; see `worker/ipc/vitals.py`."""
 
     def publish(self, key: object, held: object, due_at: float) -> None:
@@ -48,7 +48,7 @@ class Limits(Protocol):
 
 @dataclass(slots=True)
 class _Timed:
-    held: Held
+    held: LeasedWork
     deadline: float
     hard_limit: float
     reprieved: bool = False
@@ -61,7 +61,7 @@ class _Armed(_Timed):
     started: scope.Scope | None = field(default_factory=scope.current)  # the job's subprocesses and statements
 
 
-class Watch:
+class TimeoutWatch:
     """
     Tracks the deadlines of running jobs, and interrupts a job's thread between `arm` and `disarm`.
 
@@ -69,16 +69,16 @@ class Watch:
     coroutine that ignores the cancellation or blocks the loop.
     """
 
-    def __init__(self, limits: Limits | None = None) -> None:
+    def __init__(self, limits: HardLimits | None = None) -> None:
         self._limits = limits
         self._lock = threading.Lock()
         self._armed: dict[int, _Armed] = {}
-        self._awaited: dict[Held, _Timed] = {}
+        self._awaited: dict[LeasedWork, _Timed] = {}
 
-    def arm(self, held: Held, timeout: float | None = None) -> None:
+    def arm(self, held: LeasedWork, timeout: float | None = None) -> None:
         """Allow this thread to be interrupted after `timeout` seconds, or when `held` loses its lease."""
         deadline = time.monotonic() + timeout if timeout is not None else float("inf")
-        thread_id, hard_limit = threading.get_ident(), deadline + HARD_MARGIN
+        thread_id, hard_limit = threading.get_ident(), deadline + HARD_MARGIN_SECONDS
         with self._lock:
             if timeout is not None and self._limits is not None:
                 self._limits.publish(thread_id, held, hard_limit)
@@ -102,11 +102,12 @@ class Watch:
             raise pending
 
     @contextlib.contextmanager
-    def awaiting(self, held: Held, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:
+    def awaiting(self, held: LeasedWork, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:
         """
         Set a hard limit for a `with` block, without raising in its thread at the timeout.
 
-        The process is ended if the block runs `HARD_MARGIN` seconds past `timeout`. `armed` is called once the limit is set.
+        The process is ended if the block runs `HARD_MARGIN_SECONDS` seconds past `timeout`. `armed` is called once the limit
+        is set.
         """
         if timeout is None:
             yield
@@ -114,8 +115,8 @@ class Watch:
         deadline = time.monotonic() + timeout
         with self._lock:
             if self._limits is not None:
-                self._limits.publish(held, held, deadline + HARD_MARGIN)
-            self._awaited[held] = _Timed(held, deadline, deadline + HARD_MARGIN)
+                self._limits.publish(held, held, deadline + HARD_MARGIN_SECONDS)
+            self._awaited[held] = _Timed(held, deadline, deadline + HARD_MARGIN_SECONDS)
         try:
             armed()
             yield
@@ -127,17 +128,17 @@ class Watch:
 
     def reprieve(self, now: float) -> None:
         """
-        Give each job that is past its timeout another `HARD_MARGIN` seconds to stop, at most once per run.
+        Give each job that is past its timeout another `HARD_MARGIN_SECONDS` seconds to stop, at most once per run.
 
         Call this after the process was suspended, because its jobs could not react to their timeouts meanwhile.
         """
         with self._lock:
             for key, run in self._timed():
                 if run.deadline <= now and not (run.reprieved or run.stuck):
-                    run.reprieved, run.hard_limit = True, now + HARD_MARGIN
+                    run.reprieved, run.hard_limit = True, now + HARD_MARGIN_SECONDS
                     self._postpone(key, run.hard_limit)
 
-    def interrupt(self, now: float) -> list[Held]:
+    def interrupt(self, now: float) -> list[LeasedWork]:
         """Interrupt the threads whose jobs timed out or lost their lease. Return the jobs past their hard limit."""
         with self._lock:
             stuck = []

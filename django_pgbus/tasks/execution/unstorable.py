@@ -10,7 +10,7 @@ from typing import Any, Final
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.tasks.execution.failures import describe, path_of
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
 NOT_RETRIED: Final = "The function has already returned, so the job is not retried."
 
@@ -41,7 +41,7 @@ def refused_result(error: BaseException) -> InvalidPayload:
     return InvalidPayload(f"The database refused to store the result ({_reason(error)}). {NOT_RETRIED}", path="result")
 
 
-def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutOff | GaveUp:
+def substitute(outcome: Success | Rescheduled | DeadLettered, error: BaseException) -> Rescheduled | DeadLettered:
     """
     Return the outcome to write after the database rejected `outcome` with `error`.
 
@@ -51,7 +51,7 @@ def substitute(outcome: Success | PutOff | GaveUp, error: BaseException) -> PutO
     if isinstance(outcome, Success):
         described = describe(refused_result(error))
         refused = {"exception": described.path, "traceback": described.traceback, "attempt": delivery.attempts}
-        return GaveUp(
+        return DeadLettered(
             delivery=delivery, reason="gave_up", error=json.dumps(refused), ran_for=outcome.ran_for, ended=outcome.ended
         )
     if outcome.error is None:

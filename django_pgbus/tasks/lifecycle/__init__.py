@@ -43,29 +43,29 @@ from django_pgbus.tasks.lifecycle.recovery import (
 )
 from django_pgbus.tasks.lifecycle.releasing import finish_batches, let_in, let_in_after_commit, repair_batches, settled
 from django_pgbus.tasks.outcomes import (
+    AdmissionResult,
+    DeadLettered,
     Discarded,
     Enqueued,
-    Entered,
-    GaveUp,
     HeldMessage,
-    NewWork,
+    NewJob,
     PickedUp,
-    PutOff,
     Redriven,
+    Rescheduled,
     RunNow,
     Success,
 )
 
 __all__ = [
+    "AdmissionResult",
+    "DeadLettered",
     "Discarded",
     "Enqueued",
-    "Entered",
-    "GaveUp",
     "HeldMessage",
-    "NewWork",
+    "NewJob",
     "PickedUp",
-    "PutOff",
     "Redriven",
+    "Rescheduled",
     "RunNow",
     "Success",
     "claim",

@@ -9,10 +9,10 @@ from uuid import UUID
 from django_pgbus import signals
 from django_pgbus.batches import counts
 from django_pgbus.concurrency import parked, slots
-from django_pgbus.concurrency.parked import Park
-from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
+from django_pgbus.concurrency.parked import ParkRequest
+from django_pgbus.postgres.lock_timeout import all_or_each, set_lock_timeout
 from django_pgbus.queues import sql
-from django_pgbus.queues.claimer import Line
+from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
@@ -20,7 +20,7 @@ from django_pgbus.tasks.lifecycle import event_claims
 from django_pgbus.tasks.lifecycle.releasing import _free_expired_keys, _requeue_expired, let_in_after_commit
 from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.uniqueness import keys
-from django_pgbus.uniqueness.keys import Wanted
+from django_pgbus.uniqueness.keys import KeyRequest
 
 
 class _Acquired(NamedTuple):
@@ -32,7 +32,7 @@ class _Acquired(NamedTuple):
     batches: set[int]  # batches whose last unfinished job may just have been discarded
 
 
-def claim(line: Line, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
+def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
     """
     Claim ready jobs for this worker process.
 
@@ -87,10 +87,10 @@ def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
 
 
 def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
-    known = event_claims.look(deliveries)
+    known = event_claims.find_existing(deliveries)
 
     def requeue_holders(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
-        wait_at_most(lock_timeout)
+        set_lock_timeout(lock_timeout)
         return _requeue_expired(holders)
 
     def decide(subset: Sequence[Delivery], lock_timeout: str | None) -> event_claims.EventDecisions:
@@ -141,7 +141,7 @@ def _acquire_slot_and_key(
     limited = {delivery.id for delivery in leased if bound[delivery].limit}
     has_slot = slots.start_leases(sorted(limited))
     wanted = [
-        Wanted(key.key, key.name, d.id, d.delivery, d.queue)
+        KeyRequest(key.key, key.name, d.id, d.delivery, d.queue)
         for d in deliveries
         if d in leased and (key := bound[d].while_executing) and (d.id not in limited or d.id in has_slot)
     ]
@@ -181,8 +181,8 @@ def _park_request(
     dropped: str = "",
     due_in: float | None = None,
     fenced: bool = True,
-) -> Park:
-    return Park(
+) -> ParkRequest:
+    return ParkRequest(
         id=delivery.id,
         delivery=delivery.delivery,
         claimed_at=delivery.claimed_at,

@@ -15,7 +15,7 @@ from django_pgbus.postgres.arrays import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import constraints, sql
-from django_pgbus.tasks.outcomes import Enqueued, Entered, HeldElsewhere, LimitReached, NewWork
+from django_pgbus.tasks.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
 from django_pgbus.uniqueness import keys
 
 # The most tries to take a uniqueness key. A try is repeated if the job that held the key ends before its id can be read.
@@ -31,7 +31,7 @@ class Candidate:
 
     def __init__(
         self,
-        work: NewWork,
+        work: NewJob,
         *,
         id: int | None = None,
         delivery: int = 0,
@@ -44,7 +44,7 @@ class Candidate:
         self.errors = errors
         self.enqueued_at = enqueued_at
         self.ordinal: int | None = None  # number of the slot reserved for the job
-        self.outcome: Entered | None = None
+        self.outcome: AdmissionResult | None = None
 
     @property
     def needs_slot_now(self) -> bool:
@@ -68,7 +68,7 @@ class Admission:
         self._keys = {one: key for one in candidates if (key := one.work.constraints.until_executed) is not None}
         self.semaphores: set[str] = set()  # concurrency keys whose free slots must be assigned after the commit
 
-    def decide(self) -> list[Entered]:
+    def decide(self) -> list[AdmissionResult]:
         """Enqueue or reject each job, and return the outcomes in the order of the jobs."""
         # A single job that locks no semaphore leaves nothing to roll back if it is rejected, so it needs no savepoint.
         needs_savepoint = any(one.needs_slot_now for one in self._candidates) or (
@@ -106,7 +106,7 @@ class Admission:
                     return False  # The job that held the key has just ended, so try again.
             elif candidate.ordinal is not None and self._limit(candidate).key in full:
                 return False  # Try again, so that this duplicate's slot can go to a job that found none.
-            candidate.outcome = HeldElsewhere(key=key.name or key.key, holder=holders.get(key.key))
+            candidate.outcome = KeyConflict(key=key.name or key.key, holder=holders.get(key.key))
         return True
 
     def _assign_slots(self, *, check_keys_first: bool) -> list[Candidate]:
@@ -127,7 +127,7 @@ class Admission:
             if limit is not None and not free.get(limit.key):
                 candidate.outcome = LimitReached(key=limit.name or limit.key, to=limit.to)
             elif key is not None and key.key in holders:
-                candidate.outcome = HeldElsewhere(key=key.name or key.key, holder=holders[key.key])
+                candidate.outcome = KeyConflict(key=key.name or key.key, holder=holders[key.key])
             elif key is None or key.key not in asked_for:
                 if limit is not None:
                     candidate.ordinal = free[limit.key].popleft()
@@ -150,7 +150,7 @@ class Admission:
         if not candidates:
             return
         due = candidates[0].work.due
-        rows = sql.ENTER.rows(
+        rows = sql.ADMIT.rows(
             ids=[c.id for c in candidates],
             queues=[c.work.queue for c in candidates],
             priorities=[c.work.priority for c in candidates],

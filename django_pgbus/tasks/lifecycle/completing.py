@@ -16,22 +16,20 @@ from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.idempotency import claims
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.arrays import seconds, texts
-from django_pgbus.postgres.timestamps import moment
+from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints
-from django_pgbus.tasks.execution import final_failure
+from django_pgbus.tasks.execution import backoff, final_failure
 from django_pgbus.tasks.lifecycle import event_claims
 from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
-from django_pgbus.tasks.lifecycle.rows import (
-    FoundJobRow,
-)
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.lifecycle.rows import FoundJobRow
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
-Outcome = TypeVar("Outcome", Success, PutOff, GaveUp)
+Outcome = TypeVar("Outcome", Success, Rescheduled, DeadLettered)
 
 # Row types of the statements that store a job's outcome. They are plain tuples, because naming the columns would cost
 # time for every job.
@@ -76,7 +74,7 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
     return settled_now
 
 
-def put_off(reschedules: Sequence[PutOff], now: float) -> dict[int, bool]:
+def put_off(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """
     Reschedule jobs that failed or snoozed.
 
@@ -97,7 +95,7 @@ def put_off(reschedules: Sequence[PutOff], now: float) -> dict[int, bool]:
     if not others:
         return rows
 
-    def settle(ordered: Sequence[PutOff]) -> list[_FailedRow]:
+    def settle(ordered: Sequence[Rescheduled]) -> list[_FailedRow]:
         return sql.RESCHEDULE.tuples(
             **token_arrays([p.delivery for p in ordered]),
             delays=[p.delay for p in ordered],
@@ -111,7 +109,7 @@ def put_off(reschedules: Sequence[PutOff], now: float) -> dict[int, bool]:
     return rows | {id: discarded for id, discarded, _ in settled_now}
 
 
-def _park_until_due(reschedules: Sequence[PutOff], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
+def _park_until_due(reschedules: Sequence[Rescheduled], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
     with transaction.atomic(using=database()):
         _lock_leased([put.delivery for put in reschedules], None)
         rows = parked.park(
@@ -135,7 +133,7 @@ def _park_until_due(reschedules: Sequence[PutOff], limits: dict[int, constraints
         return {id: gone.discarded for id, gone in rows.items()}
 
 
-def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
+def give_up(gave_up: Sequence[DeadLettered], now: float) -> dict[int, bool]:
     """
     Move jobs to the dead letters.
 
@@ -144,7 +142,7 @@ def give_up(gave_up: Sequence[GaveUp], now: float) -> dict[int, bool]:
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
 
-    def settle(ordered: Sequence[GaveUp]) -> list[_FailedRow]:
+    def settle(ordered: Sequence[DeadLettered]) -> list[_FailedRow]:
         return sql.DEAD_LETTER.tuples(
             **token_arrays([g.delivery for g in ordered]),
             reasons=[g.reason for g in ordered],
@@ -213,13 +211,17 @@ def _settle(
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
     """Return the ids of the claimed jobs whose outcome is already stored. Use this after losing the reply to a COMMIT."""
     by_id = {d.id: d for d in deliveries}
-    rows = [row for row in sql.SETTLED.rows(ids=sorted(by_id)) if by_id[row.id].enqueued_at == moment(row.enqueued_at)]
+    rows = [
+        row
+        for row in sql.SETTLED.rows(ids=sorted(by_id))
+        if by_id[row.id].enqueued_at == from_microseconds(row.enqueued_at)
+    ]
     return {row.id for row in rows if by_id[row.id].delivery == row.delivery}
 
 
 def fail_timed_out(
     id: int, delivery: int, *, claimed_at: int | None = None, max_attempts: int, ran_for: float, worker: str
-) -> PutOff | GaveUp | None:
+) -> Rescheduled | DeadLettered | None:
     """
     Record a timeout for a job whose process was killed because the job exceeded its hard time limit.
 
@@ -235,8 +237,6 @@ def fail_timed_out(
     current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
     if not current:
         return None
-    from django_pgbus.tasks.execution import backoff
-
     error = json.dumps(
         {
             "exception": "django_pgbus.exceptions.TaskTimeout",
@@ -265,11 +265,11 @@ def fail_timed_out(
     )
     signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
     if row.attempts >= max_attempts:
-        gave_up = GaveUp(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
+        gave_up = DeadLettered(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
         if give_up([gave_up], 0.0).get(id) is not False:
             return None
-        final_failure.announce(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
+        final_failure.report_dead_letter(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
         return gave_up
     delay = backoff.default_delay(row.attempts)
-    put = PutOff(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
+    put = Rescheduled(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
     return put if put_off([put], 0.0).get(id) is False else None

@@ -10,7 +10,7 @@ from django.db import transaction
 from django_pgbus.batches import counts
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.timestamps import moment
+from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import constraints
@@ -22,12 +22,12 @@ from django_pgbus.tasks.lifecycle.rows import (
     StoredJobRow,
     notify_ready,
 )
-from django_pgbus.tasks.outcomes import Enqueued, Entered, NewWork, Redriven
+from django_pgbus.tasks.outcomes import AdmissionResult, Enqueued, NewJob, Redriven
 
 MAX_ROWS_PER_INSERT: Final = 1000
 
 
-def enqueue(work: NewWork) -> Enqueued:
+def enqueue(work: NewJob) -> Enqueued:
     """Insert one job, ready or delayed, in the caller's transaction. Locks: none."""
     if work.due is not None:
         return _enqueue_later(work, [work.payload])[0]
@@ -35,10 +35,10 @@ def enqueue(work: NewWork) -> Enqueued:
         return _enqueue_chunk(work, [work.payload])[0]
     id, position, at = queue.send(work.queue, work.priority, work.task, work.backend, work.payload)
     wake.after_commit({Level(work.queue, work.priority): position})
-    return Enqueued(id, moment(at))
+    return Enqueued(id, from_microseconds(at))
 
 
-def enqueue_many(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
+def enqueue_many(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
     """
     Insert one job per payload, and return their ids and enqueue times in the same order.
 
@@ -57,17 +57,17 @@ def enqueue_many(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
     return _enqueue_chunk(work, payloads)
 
 
-def _enqueue_chunk(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
+def _enqueue_chunk(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
     if work.due is not None:
         return _enqueue_later(work, payloads)
     rows = queue.send_many(work.queue, work.priority, work.task, work.backend, payloads, work.batch)
     if work.batch is not None:
         counts.added([work.batch] * len(rows))
     wake.after_commit({Level(work.queue, work.priority): min(position for _, position, _ in rows)})
-    return [Enqueued(id, moment(at)) for id, _, at in rows]
+    return [Enqueued(id, from_microseconds(at)) for id, _, at in rows]
 
 
-def _enqueue_later(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
+def _enqueue_later(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
     assert work.due is not None
     rows = delayed.send(work.queue, work.priority, work.task, work.backend, payloads, work.due, work.batch)
     if work.batch is not None:
@@ -75,7 +75,7 @@ def _enqueue_later(work: NewWork, payloads: Sequence[str]) -> list[Enqueued]:
     return [Enqueued(id, at) for id, at in rows]
 
 
-def enter(works: Sequence[NewWork]) -> list[Entered]:
+def enter(works: Sequence[NewJob]) -> list[AdmissionResult]:
     """
     Enqueue unique or limited jobs in the caller's transaction, and return an outcome for each.
 
@@ -110,7 +110,9 @@ def redrive(ids: Iterable[int]) -> Redriven:
             # The jobs whose uniqueness key or concurrency limit must be checked at enqueue. A job whose stored
             # constraints are invalid is enqueued unchecked. It then fails and is dead-lettered with that error.
             bound = {
-                letter.id: one for letter in letters if (one := constraints.readable(letter.constraints)).at_entrance
+                letter.id: one
+                for letter in letters
+                if (one := constraints.readable(letter.constraints)).needs_admission
             }
             outcomes = _admit_dead_letters([letter for letter in letters if letter.id in bound], bound)
             admitted = [id for id, outcome in outcomes.items() if isinstance(outcome, Enqueued)]
@@ -131,10 +133,10 @@ def redrive(ids: Iterable[int]) -> Redriven:
     return redriven
 
 
-def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constraints]) -> dict[int, Entered]:
+def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constraints]) -> dict[int, AdmissionResult]:
     candidates = [
         Candidate(
-            NewWork(
+            NewJob(
                 task=letter.task,
                 payload=letter.payload,
                 queue=letter.queue,
@@ -152,7 +154,7 @@ def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constr
     return dict(zip((letter.id for letter in letters), _admit(candidates), strict=True)) if candidates else {}
 
 
-def _admit(candidates: Sequence[Candidate]) -> list[Entered]:
+def _admit(candidates: Sequence[Candidate]) -> list[AdmissionResult]:
     admission = Admission(candidates)
     outcomes = admission.decide()
     counts.added(candidate.work.batch for candidate in candidates if isinstance(candidate.outcome, Enqueued))

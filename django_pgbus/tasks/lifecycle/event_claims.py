@@ -26,7 +26,7 @@ from django.db import connections
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.idempotency import claims as claim_table
-from django_pgbus.idempotency.claims import Claim, Key, completed, key_of
+from django_pgbus.idempotency.claims import EventClaim, Key, completed, key_of
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks import constraints
@@ -69,16 +69,18 @@ class EventDecisions:
         return self.picked
 
 
-def look(deliveries: Sequence[Delivery]) -> dict[Key, Claim]:
+def find_existing(deliveries: Sequence[Delivery]) -> dict[Key, EventClaim]:
     """Read the existing claims on these jobs' events without locking. Skip the events cached as completed."""
-    return claim_table.look(key_of(delivery) for delivery in deliveries if delivery not in completed)
+    return claim_table.find(key_of(delivery) for delivery in deliveries if delivery not in completed)
 
 
-def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, Claim]) -> EventDecisions:
+def decide(
+    deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, EventClaim]
+) -> EventDecisions:
     """
     Claim each job's event if possible. Otherwise archive the job as skipped, or reschedule it to wait.
 
-    The caller must have locked the message rows of `leased`. `known` is the result of `look`.
+    The caller must have locked the message rows of `leased`. `known` is the result of `find_existing`.
 
     Locks: processed_events, and again messages.
     """
@@ -101,7 +103,7 @@ def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: 
                 if (before := known.get(key_of(delivery))) is not None and before.silent:
                     decisions.taken_over.append((delivery, before.age))
         remaining = [delivery for delivery in remaining if delivery.id not in taken]
-        current = claim_table.look(map(key_of, remaining))
+        current = claim_table.find(map(key_of, remaining))
         if all(key_of(delivery) in current for delivery in remaining):
             break
     for delivery in remaining:
@@ -112,12 +114,12 @@ def decide(deliveries: Sequence[Delivery], leased: Collection[Delivery], known: 
     return decisions
 
 
-def _may_be_claimed(delivery: Delivery, current: Mapping[Key, Claim]) -> bool:
+def _may_be_claimed(delivery: Delivery, current: Mapping[Key, EventClaim]) -> bool:
     claim = current.get(key_of(delivery))
     return claim is None or (claim.message, claim.delivery) == (delivery.id, delivery.delivery)
 
 
-def _decide_unclaimed(decisions: EventDecisions, delivery: Delivery, claim: Claim | None) -> None:
+def _decide_unclaimed(decisions: EventDecisions, delivery: Delivery, claim: EventClaim | None) -> None:
     """Decide what happens to a job that could not claim its event: it is skipped, rescheduled or tried again shortly."""
     if claim is None or claim.silent:  # The event's claim was just deleted or has expired: try again shortly.
         decisions.picked.contested.append(delivery)

@@ -8,10 +8,10 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.concurrency import parked, slots
-from django_pgbus.concurrency.slots import Seen
+from django_pgbus.concurrency.slots import SlotSnapshot
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
+from django_pgbus.postgres.lock_timeout import all_or_each, set_lock_timeout
 from django_pgbus.queues import delayed, queue, sql
 from django_pgbus.queues.message import Delivery, Token
 from django_pgbus.tasks.lifecycle.releasing import _Requeue, _requeue, let_in_after_commit, settled
@@ -64,15 +64,15 @@ def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], li
     """
 
     def transition(subset: Sequence[Delivery], lock_timeout: str | None) -> tuple[list[int], list[Delivery]]:
-        wait_at_most(lock_timeout)
-        locked = _contested(subset)
+        set_lock_timeout(lock_timeout)
+        locked = _lock_contended(subset)
         return hand_back([d.token for d in subset if d not in locked]), list(locked)
 
     each = [done or ([], list(subset)) for subset, done in all_or_each(deliveries, transition)]
     return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
 
 
-def _contested(deliveries: Sequence[Delivery]) -> set[Delivery]:
+def _lock_contended(deliveries: Sequence[Delivery]) -> set[Delivery]:
     """
     Return the claimed jobs that are still leased but whose row another transaction has locked.
 
@@ -158,14 +158,16 @@ def presume_dead(limit: int) -> int:
 
     Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
-    seen = slots.silent(limit)
+    seen = slots.expired(limit)
     freed = _free_slots(seen, even_running=False)
     if freed:
         signals.holders_presumed_dead.send_robust(sender=None, count=freed)
     return freed
 
 
-def _free_slots(seen: Sequence[Seen], *, even_running: bool, only: Collection[tuple[int, int]] | None = None) -> int:
+def _free_slots(
+    seen: Sequence[SlotSnapshot], *, even_running: bool, only: Collection[tuple[int, int]] | None = None
+) -> int:
     """
     Free the given slots, and return how many were freed. If a worker has leased a slot's job, requeue the job first.
 
@@ -189,7 +191,7 @@ def _free_slots(seen: Sequence[Seen], *, even_running: bool, only: Collection[tu
                 if row.lapsed or (even_running and (only is None or (row.id, row.delivery) in only))
             ]
             running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
-            freed = [key for _, key in slots.free_seen([slot for slot in seen if slot.message not in running])]
+            freed = [key for _, key in slots.free_if_unchanged([slot for slot in seen if slot.message not in running])]
             freed += slots.free(
                 sorted(_requeue(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
             )

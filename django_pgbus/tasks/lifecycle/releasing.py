@@ -18,8 +18,8 @@ from django_pgbus.concurrency import parked, slots
 from django_pgbus.conf import database, get_settings
 from django_pgbus.idempotency import claims
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.after_commit import hook_of
-from django_pgbus.postgres.lock_timeout import all_or_each, wait_at_most
+from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.lock_timeout import all_or_each, set_lock_timeout
 from django_pgbus.queues import queue, sql, wake
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.batching import finish
@@ -60,17 +60,17 @@ class _KeyPromotion(NamedTuple):
 class _PromotionHook:
     """A commit hook that collects the concurrency keys, uniqueness keys and batches to check after a transaction."""
 
-    __slots__ = ("batches", "keys", "semaphores", "spoken")
+    __slots__ = ("batches", "has_run", "keys", "semaphores")
 
     def __init__(self) -> None:
-        self.spoken = False
+        self.has_run = False
         self.semaphores: set[str] = set()
         self.keys: set[str] = set()
         self.batches: set[int] = set()
 
-    def speak(self) -> None:
+    def run_after_commit(self) -> None:
         """Give the collected keys and slots to waiting jobs, and finish the batches that have no jobs left."""
-        self.spoken = True
+        self.has_run = True
         try:
             let_in(self.semaphores, self.keys)
         finally:
@@ -121,12 +121,12 @@ def let_in_after_commit(
     if not (semaphores or unique_keys or batches):
         return
     connection = connections[database()]
-    hook = hook_of(connection, _PromotionHook) if connection.in_atomic_block else _PromotionHook()
+    hook = shared_hook(connection, _PromotionHook) if connection.in_atomic_block else _PromotionHook()
     hook.semaphores |= semaphores
     hook.keys |= unique_keys
     hook.batches |= batches
     if not connection.in_atomic_block:
-        wake.once_committed(hook.speak)
+        wake.once_committed(hook.run_after_commit)
 
 
 def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
@@ -138,7 +138,7 @@ def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
 
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
-    rows: list[ReadyRow] = slots.promote_while_there_is_room(list(semaphores)[:MAX_KEYS_PER_CALL], constraints.terms_of)
+    rows: list[ReadyRow] = slots.promote_until_full(list(semaphores)[:MAX_KEYS_PER_CALL], constraints.limit_for_parked)
     rows += _promote_key_waiters(set(list(unique_keys)[:MAX_KEYS_PER_CALL]))
     if rows:
         notify_ready(rows)
@@ -174,7 +174,7 @@ def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
     """Move one waiting job to its queue for each of these uniqueness keys that is free, and return the new rows."""
     rows: list[ReadyRow] = []
     for _ in range(MAX_WAITERS_PER_KEY):
-        if not (wanted := set(parked.waited_for_among(wanted))):
+        if not (wanted := set(parked.awaited_keys_among(wanted))):
             break
         held = keys.holders(sorted(wanted))
         if held:
@@ -184,8 +184,8 @@ def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
             break
         moved, needs_slot = _promote_for_free_keys(sorted(free))
         rows += moved
-        got_slot: list[ReadyRow] = slots.promote_while_there_is_room(
-            {semaphore for _, semaphore in needs_slot.values()}, constraints.terms_of
+        got_slot: list[ReadyRow] = slots.promote_until_full(
+            {semaphore for _, semaphore in needs_slot.values()}, constraints.limit_for_parked
         )
         rows += got_slot
         got_slot_ids = {row.id for row in got_slot}
@@ -203,7 +203,7 @@ def _promote_for_free_keys(free: Sequence[str]) -> _KeyPromotion:
     """
 
     def transition(subset: Sequence[str], lock_timeout: str | None) -> _KeyPromotion:
-        wait_at_most(lock_timeout)
+        set_lock_timeout(lock_timeout)
         moved, needs_slot, waiters = parked.promote_for_keys(subset)
         keys.reserve(waiters)
         return _KeyPromotion(moved, needs_slot)
@@ -222,16 +222,16 @@ def _free_expired_keys(wanted: Sequence[str]) -> None:
     Locks: messages (skipping), uniqueness_keys.
     """
     lease = get_settings().VISIBILITY_TIMEOUT
-    expired = keys.silent(wanted, lease)
+    expired = keys.expired_holders(wanted, lease)
     if not expired:
         return
 
     def transition() -> list[str]:
         with transaction.atomic(using=database()):
             requeued = _requeue_expired([(h.message, h.delivery) for h in expired if h.delivery is not None])
-            # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `take_away`
+            # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `keys.revoke`
             # checks its lease again, so it keeps its key.
-            return [holder.key for holder in expired if holder.message in requeued] + keys.take_away(expired)
+            return [holder.key for holder in expired if holder.message in requeued] + keys.revoke(expired)
 
     for key in retrying(transition):
         signals.key_taken_over.send_robust(sender=None, key=key)

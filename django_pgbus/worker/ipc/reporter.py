@@ -8,7 +8,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final
 
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker.ipc.reports import ClaimReport, Reports
@@ -26,7 +26,7 @@ class Reporter(Loop):
 
     part = "reporter"
 
-    def __init__(self, reports: Reports | None, held: Held) -> None:
+    def __init__(self, reports: Reports | None, held: HeldDeliveries) -> None:
         super().__init__()
         self._reports = reports
         self._held = held

@@ -28,7 +28,7 @@ import threading
 from multiprocessing.connection import Connection
 from typing import Any, Final
 
-from django_pgbus.worker.ipc.scoreboard import Board
+from django_pgbus.worker.ipc.scoreboard import Scoreboard
 from django_pgbus.worker.ipc.vitals import Vitals
 
 # The keys of a "state" report. All are optional.
@@ -42,7 +42,7 @@ STATE: Final = {
     "listening": "whether notifications arrive",
 }
 
-# One claimed job: (id, delivery number, whether it was running during an earlier crash, kind of constraint). `Holding`
+# One claimed job: (id, delivery number, whether it was running during an earlier crash, kind of constraint). `HeldJob`
 # explains the fields. It is a plain tuple because that pickles fastest.
 ClaimedJob = tuple[int, int, bool, str | None]
 # Jobs by their `claimed_at`. The jobs of one claim share that value, so it is sent only once.
@@ -56,7 +56,7 @@ MAX_READ_BYTES: Final = 1 << 18  # per read, so that one worker process cannot s
 class Reports:
     """The worker process's end of the pipe. Thread-safe. Reports are dropped if the supervisor has died."""
 
-    def __init__(self, connection: Connection, board: Board | None = None, vitals: Vitals | None = None) -> None:
+    def __init__(self, connection: Connection, board: Scoreboard | None = None, vitals: Vitals | None = None) -> None:
         self._connection = connection
         self.board = board
         self.vitals = vitals

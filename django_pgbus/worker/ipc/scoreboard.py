@@ -19,21 +19,21 @@ MAX_BUFFERED_JOBS: Final = 400
 _IN_USE: Final = 0  # index of the flag that shows whether the scoreboard is reliable
 
 
-class Board:
+class Scoreboard:
     """The scoreboard: an array of cells, each holding a running job's id or 0. A cell has one writer at a time."""
 
     def __init__(self, cells: Any) -> None:
         self._cells = cells
 
     @classmethod
-    def shared(cls, context: Any, thread_counts: Sequence[int]) -> Board:
+    def shared(cls, context: Any, thread_counts: Sequence[int]) -> Scoreboard:
         """Return a scoreboard for queue groups with these thread counts, shared with a process that `context` starts."""
-        return cls(context.RawArray(ctypes.c_int64, 1 + sum(map(places_for, thread_counts))))
+        return cls(context.RawArray(ctypes.c_int64, 1 + sum(map(cells_for, thread_counts))))
 
     @classmethod
-    def private(cls, thread_counts: Sequence[int]) -> Board:
+    def private(cls, thread_counts: Sequence[int]) -> Scoreboard:
         """Return a scoreboard in ordinary memory, for a process without a supervisor."""
-        return cls([0] * (1 + sum(map(places_for, thread_counts))))
+        return cls([0] * (1 + sum(map(cells_for, thread_counts))))
 
     def open(self) -> None:
         """Mark the scoreboard as reliable: from now on every running job is recorded."""
@@ -64,6 +64,6 @@ def coroutine_cells(threads: int) -> int:
     return threads * (1 + COROUTINES_PER_THREAD) + MAX_BUFFERED_JOBS
 
 
-def places_for(threads: int) -> int:
+def cells_for(threads: int) -> int:
     """Return the number of cells that a queue group needs: one per thread and one per possible coroutine."""
     return threads + coroutine_cells(threads)

@@ -24,7 +24,7 @@ _LIMIT: Final = struct.Struct("ddqqqq")
 _DUE_AT: Final = struct.Struct("d")
 
 
-class Limit(NamedTuple):
+class HardLimit(NamedTuple):
     """A running job or stream handler, and the time (`due_at`) at which its process must be ended if it is still running."""
 
     due_at: float
@@ -50,7 +50,7 @@ class Vitals:
         self._free = list(range(0, len(self._limits), _LIMIT.size))
         self._offsets: dict[object, int] = {}
 
-    # --- in the worker process; `Watch` calls the first three under its lock ----------------------------
+    # --- in the worker process; `TimeoutWatch` calls the first three under its lock ----------------------------
 
     def publish(self, key: object, held: object, due_at: float) -> None:
         """Record that a run begins in this thread, and that the process must be ended if it is still running at `due_at`."""
@@ -94,9 +94,9 @@ class Vitals:
         """Return when the worker process last answered a probe."""
         return float(self._times[_ANSWERED])
 
-    def overdue(self, now: float) -> set[Limit]:
+    def overdue(self, now: float) -> set[HardLimit]:
         """Return the runs that are past the deadline at which their process must be ended."""
-        return {Limit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
+        return {HardLimit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
 
     def renewed(self, sent: float, committed: float, lease: float) -> None:
         """Record that the supervisor renewed the worker's leases. A late renewal counts as the first again."""

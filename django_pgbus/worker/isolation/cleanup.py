@@ -20,7 +20,7 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres.cleanup import abandon, is_left_open
 from django_pgbus.postgres.session_state import state_of
-from django_pgbus.tasks.execution.scope import here
+from django_pgbus.tasks.execution.scope import thread_state
 from django_pgbus.worker.isolation import helper_threads, interception
 
 
@@ -91,11 +91,11 @@ def adopt_thread() -> JobContext:
     """Prepare this thread to run sync jobs one after another, and return the context for those jobs."""
     interception.install()
     jobs = JobContext()
-    here.runs_jobs, here.context = True, jobs.context
+    thread_state.runs_jobs, thread_state.context = True, jobs.context
     return jobs
 
 
-def tidy(*, idle: bool, in_use: bool = False) -> None:
+def reset_thread(*, idle: bool, in_use: bool = False) -> None:
     """
     Reset this thread and its database connections to the state in which a new request would find them.
 
@@ -124,7 +124,7 @@ def tidy(*, idle: bool, in_use: bool = False) -> None:
         _thread_connections.find()
 
 
-def tidy_after_call() -> None:
+def reset_between_calls() -> None:
     """Clean up between two calls of a stream handler, which may share a transaction that has to stay open."""
     _end_job(idle=False)
     for connection in list(_thread_connections.found.values()):
@@ -142,15 +142,15 @@ def find_connections() -> list[Any]:
 
 
 def _end_job(*, idle: bool) -> None:
-    if asyncio._get_running_loop() is not None and here.runs_jobs:
+    if asyncio._get_running_loop() is not None and thread_state.runs_jobs:
         _forget_running_loop()
     # Read the thread's event loop through asyncio's private API, because the public functions raise or create a loop if
     # there is none.
     policy = asyncio.events._event_loop_policy  # type: ignore[attr-defined]
     if policy is not None and (loop := getattr(getattr(policy, "_local", None), "_loop", None)) and loop.is_closed():
         asyncio.set_event_loop(None)
-    if here.runs_jobs and (scope := here.scope) is not None:
-        here.scope = None
+    if thread_state.runs_jobs and (scope := thread_state.scope) is not None:
+        thread_state.scope = None
         scope.finish()
         helper_threads.release(scope)
     if helper_threads.helpers or helper_threads.retired:

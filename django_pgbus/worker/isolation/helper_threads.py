@@ -22,7 +22,7 @@ from django.db import connections
 
 from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import state_of
-from django_pgbus.tasks.execution.scope import Scope, here
+from django_pgbus.tasks.execution.scope import Scope, thread_state
 
 T = TypeVar("T")
 
@@ -76,7 +76,7 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, cleans_it
     Run a call that a job has submitted to an executor, in the executor's thread.
 
     before_stop: the job had not been stopped when it submitted the call.
-    cleans_itself: this thread cleans up its own connections with `cleanup.tidy()`.
+    cleans_itself: this thread cleans up its own connections with `cleanup.reset_thread()`.
     """
     if before_stop and scope.stopped:
         raise CancelledError("The job that submitted this call was stopped.")
@@ -91,13 +91,13 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, cleans_it
         for alias, connection in own.items():
             connections[alias] = connection
         tenants = _enter_tenants(scope)
-        here.scope, here.before_stop = scope, before_stop
+        thread_state.scope, thread_state.before_stop = scope, before_stop
         scope.threads[thread] = time.monotonic()
         try:
             return call()
         finally:
             del scope.threads[thread]
-            here.scope, here.before_stop, _executing.in_call = None, False, False
+            thread_state.scope, thread_state.before_stop, _executing.in_call = None, False, False
             _set_aside(scope, thread, displaced, tenants)
 
 

@@ -26,7 +26,7 @@ from django.db.backends.signals import connection_created
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, mark_changed, state_of
 from django_pgbus.tasks.execution import programs
-from django_pgbus.tasks.execution.scope import Scope, current, for_process, here, of_process, outside_job
+from django_pgbus.tasks.execution.scope import Scope, current, for_process, of_process, outside_job, thread_state
 from django_pgbus.worker.isolation import helper_threads
 
 _installed: Final = threading.Event()
@@ -68,7 +68,7 @@ def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
 
 def _raise_if_job_stopped(scope: Scope) -> None:
     """Raise CancelledError in an executor call whose job was interrupted, so that it cannot overlap the job's retry."""
-    if scope.finished and here.before_stop:
+    if scope.finished and thread_state.before_stop:
         raise CancelledError("The job that submitted this call was stopped.")
 
 
@@ -142,7 +142,7 @@ def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwa
             thread.run = run
         else:
             vars(thread).pop("run", None)
-        here.scope = scope
+        thread_state.scope = scope
         scope.threads[thread] = time.monotonic()
         try:
             run()
@@ -183,7 +183,7 @@ def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args:
 def _connected(*, connection: Any, **kwargs: Any) -> None:
     if (scope := current()) is None:
         return
-    if not here.runs_jobs:
+    if not thread_state.runs_jobs:
         helper_threads.note_connected(connection, scope)
     if _track(connection):
         cancelling.abort_on_disconnect(connection.connection)

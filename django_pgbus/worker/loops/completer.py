@@ -8,14 +8,14 @@ from collections.abc import Callable, MutableMapping, Sequence
 from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
-from django_pgbus.insights.recording import Verdict
+from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution import final_failure, unstorable
 from django_pgbus.tasks.execution.executor import HandBack, Outcome, Superseded
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.counting import Counter
@@ -28,9 +28,9 @@ MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
 # How often a write is retried after a timeout or a full disk, before a smaller outcome is stored in its place.
 MAX_WRITE_RETRIES: Final = 20
 
-O = TypeVar("O", Success, PutOff, GaveUp)  # noqa: E741
+O = TypeVar("O", Success, Rescheduled, DeadLettered)  # noqa: E741
 # Jobs that the run statistics count under a different category than their outcome suggests. None means "do not count".
-Overrides = MutableMapping[Delivery, Verdict | None]
+Overrides = MutableMapping[Delivery, RunOutcome | None]
 
 
 class Completer(ConnectedLoop):
@@ -38,7 +38,9 @@ class Completer(ConnectedLoop):
 
     part = "completer"
 
-    def __init__(self, held: Held, reporter: Reporter, on_settled: Callable[[], None], beat: float = 10.0) -> None:
+    def __init__(
+        self, held: HeldDeliveries, reporter: Reporter, on_settled: Callable[[], None], beat: float = 10.0
+    ) -> None:
         super().__init__()
         self._outcomes: deque[Outcome] = deque()
         self._held = held
@@ -127,13 +129,13 @@ class Completer(ConnectedLoop):
     _busy = False
 
     def _settle(self, batch: Sequence[Outcome]) -> None:
-        overrides: dict[Delivery, Verdict | None] = {}
+        overrides: dict[Delivery, RunOutcome | None] = {}
         by_type: defaultdict[type, list[Any]] = defaultdict(list)
         for outcome in batch:
             by_type[type(outcome)].append(outcome)
         self._write(Success, by_type[Success], lifecycle.succeed, overrides)
-        self._write(PutOff, by_type[PutOff], lifecycle.put_off, overrides)
-        self._write(GaveUp, by_type[GaveUp], lifecycle.give_up, overrides)
+        self._write(Rescheduled, by_type[Rescheduled], lifecycle.put_off, overrides)
+        self._write(DeadLettered, by_type[DeadLettered], lifecycle.give_up, overrides)
         self._requeue([outcome.delivery for outcome in by_type[HandBack]], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
@@ -143,7 +145,7 @@ class Completer(ConnectedLoop):
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)
-        self.failed += len(by_type[PutOff]) + len(by_type[GaveUp])
+        self.failed += len(by_type[Rescheduled]) + len(by_type[DeadLettered])
         self._on_settled()
 
     def _write(
@@ -180,13 +182,13 @@ class Completer(ConnectedLoop):
             before = lifecycle.settled_before([outcome.delivery for outcome in missing])
             for outcome in missing:
                 if outcome.delivery.id not in before:
-                    overrides[outcome.delivery] = Verdict.SUPERSEDED
+                    overrides[outcome.delivery] = RunOutcome.SUPERSEDED
                     self._report_superseded(outcome.delivery)
         if isinstance(written, dict):
             for outcome in outcomes:
                 if written.get(outcome.delivery.id):
-                    if kind is GaveUp:
-                        overrides[outcome.delivery] = Verdict.FAILED  # The job was discarded, not dead-lettered.
+                    if kind is DeadLettered:
+                        overrides[outcome.delivery] = RunOutcome.FAILED  # The job was discarded, not dead-lettered.
                     signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
 
     def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
@@ -221,7 +223,7 @@ class Completer(ConnectedLoop):
         """Write a simpler outcome when the database rejects the real one. Otherwise the job would expire and run again."""
         substitute = unstorable.substitute(outcome, refusal)
         try:
-            if isinstance(substitute, PutOff):
+            if isinstance(substitute, Rescheduled):
                 written = lifecycle.put_off([substitute], time.monotonic())
             else:
                 written = lifecycle.give_up([substitute], time.monotonic())
@@ -234,9 +236,9 @@ class Completer(ConnectedLoop):
             return {outcome.delivery.id: False}
         if isinstance(outcome, Success) and outcome.delivery.id in written:
             discarded = written[outcome.delivery.id]
-            overrides[outcome.delivery] = Verdict.FAILED if discarded else Verdict.DEAD
+            overrides[outcome.delivery] = RunOutcome.FAILED if discarded else RunOutcome.DEAD
             if not discarded:
-                final_failure.announce(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
+                final_failure.report_dead_letter(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
         return written
 
     def _report_superseded(self, delivery: Delivery) -> None:

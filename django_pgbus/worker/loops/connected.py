@@ -8,7 +8,7 @@ from typing import Any, Final
 from django.db import OperationalError
 
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.own_connection import SETTLED_IN, close, own_connection, prepare_statements
+from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection, prepare_statements
 from django_pgbus.worker.loops.base import Loop
 
 BLOCKED_AFTER_SECONDS: Final = 30.0  # a statement that runs longer makes the readiness probe fail
@@ -37,7 +37,7 @@ class ConnectedLoop(Loop):
         connection = own_connection(self.part, **self._options)
         try:
             connection.connect()
-            SETTLED_IN.hold()
+            BASE_SETTINGS.hold()
             prepare_statements(connection)
             self.connected()
         except BaseException:

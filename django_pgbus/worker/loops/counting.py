@@ -7,25 +7,25 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.insights.recording import Tally, Verdict
+from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.executor import Done, HandBack, Outcome, Superseded
-from django_pgbus.tasks.outcomes import GaveUp, PutOff, Success
+from django_pgbus.tasks.execution.executor import Committed, HandBack, Outcome, Superseded
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
 PART: Final = "counting of runs"
 FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
 RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
 
-VERDICTS: Final = {
-    Success: Verdict.SUCCEEDED,
-    Done: Verdict.SUCCEEDED,
-    PutOff: Verdict.FAILED,
-    GaveUp: Verdict.DEAD,
-    Superseded: Verdict.SUPERSEDED,
-    HandBack: Verdict.HANDED_BACK,
+RUN_OUTCOMES: Final = {
+    Success: RunOutcome.SUCCEEDED,
+    Committed: RunOutcome.SUCCEEDED,
+    Rescheduled: RunOutcome.FAILED,
+    DeadLettered: RunOutcome.DEAD,
+    Superseded: RunOutcome.SUPERSEDED,
+    HandBack: RunOutcome.HANDED_BACK,
 }
-SNOOZED: Final = Verdict.SNOOZED
+SNOOZED: Final = RunOutcome.SNOOZED
 
 
 class Counter:
@@ -39,14 +39,14 @@ class Counter:
         self._written_at = float("-inf")
         self.flush_requested = False  # set at shutdown, to write without waiting
 
-    def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, Verdict | None]) -> None:
+    def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
         """Count each outcome by its type, unless `overrides` has an entry for its job. None there means "do not count"."""
         if not self._tally:
             self._due = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add
         for outcome in outcomes:
             delivery = outcome.delivery
-            verdict = overrides[delivery] if delivery in overrides else verdict_of(outcome)
+            verdict = overrides[delivery] if delivery in overrides else run_outcome_of(outcome)
             if verdict is not None:
                 add(delivery, verdict, None if _has_not_run(outcome) else outcome.ran_for)
 
@@ -79,16 +79,16 @@ class Counter:
         return self._interval
 
 
-def verdict_of(outcome: Outcome) -> Verdict:
+def run_outcome_of(outcome: Outcome) -> RunOutcome:
     """Return the category under which the run statistics count an outcome."""
     kind = type(outcome)
-    return SNOOZED if kind is PutOff and outcome.reason == "snoozed" else VERDICTS[kind]  # type: ignore[union-attr]
+    return SNOOZED if kind is Rescheduled and outcome.reason == "snoozed" else RUN_OUTCOMES[kind]  # type: ignore[union-attr]
 
 
 def count_at_once(outcome: Outcome) -> None:
     """Count one outcome that the supervisor stored on behalf of a worker process. An error is reported, not raised."""
     tally = Tally()
-    tally.add(outcome.delivery, verdict_of(outcome), None if _has_not_run(outcome) else outcome.ran_for)
+    tally.add(outcome.delivery, run_outcome_of(outcome), None if _has_not_run(outcome) else outcome.ran_for)
     try:
         tally.write()
     except Exception as error:
@@ -96,4 +96,4 @@ def count_at_once(outcome: Outcome) -> None:
 
 
 def _has_not_run(outcome: Outcome) -> bool:
-    return type(outcome) is GaveUp and outcome.not_run
+    return type(outcome) is DeadLettered and outcome.not_run

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from django_pgbus.tasks.execution.timeouts import Held, Watch
+from django_pgbus.tasks.execution.timeouts import LeasedWork, TimeoutWatch
 from django_pgbus.worker.loops.base import Loop
 
 # If this loop wakes up this much too late, the whole process was stalled: a C call held the GIL, or it was suspended.
@@ -18,7 +18,9 @@ class DeadlineLoop(Loop):
 
     part = "deadlines"
 
-    def __init__(self, watch: Watch, on_stuck: Callable[[Held], None], check_leases: Callable[[], float]) -> None:
+    def __init__(
+        self, watch: TimeoutWatch, on_stuck: Callable[[LeasedWork], None], check_leases: Callable[[], float]
+    ) -> None:
         """`check_leases` marks leases that were not renewed in time as lost, and returns the seconds until its next call."""
         super().__init__()
         self._watch = watch
@@ -26,7 +28,7 @@ class DeadlineLoop(Loop):
         self._check_leases = check_leases
         self._next_check = 0.0
         self._next_step = float("inf")
-        self._reported: set[Held] = set()
+        self._reported: set[LeasedWork] = set()
 
     def step(self) -> float:
         """Interrupt the jobs and stream handlers that have timed out, and return the seconds until the next deadline."""

@@ -23,8 +23,8 @@ from django_pgbus.idempotency import claims
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss
 from django_pgbus.queues import delayed, heartbeat, sweeps, wake
-from django_pgbus.queues.claimer import Line, Polled
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.claimer import Claimer, PollResult
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import PickedUp
@@ -57,8 +57,8 @@ class FetchLoop(ConnectedLoop):
         *,
         plan: ProcessPlan,
         worker: UUID,
-        held: Held,
-        capsules: Sequence[QueueGroup],
+        held: HeldDeliveries,
+        queue_groups: Sequence[QueueGroup],
         reporter: Reporter,
         stop_run: Callable[[Delivery], None],
         declare: Callable[[], Any] = lambda: None,
@@ -68,7 +68,7 @@ class FetchLoop(ConnectedLoop):
         self._plan = plan
         self._worker = worker
         self._held = held
-        self._groups = capsules
+        self._groups = queue_groups
         self._reporter = reporter
         self._stop_run = stop_run
         self._declare = declare
@@ -79,7 +79,7 @@ class FetchLoop(ConnectedLoop):
         self._new_server = False  # a poll detected a failover, and the cached state is not yet reset
         self._completer_is_behind = completer_is_behind
         self._waits_for_completer = False
-        self._claimer = Line()
+        self._claimer = Claimer()
         self._levels: dict[Level, bool] = {}
         self._paused: set[str] = set()  # names of the paused queues, as of the last poll
         self._notified_levels: dict[Level, float] = {}  # expiry time of each notified queue and priority
@@ -96,7 +96,7 @@ class FetchLoop(ConnectedLoop):
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
         self._found_nothing = False  # at the last poll no job was held, ready or due
-        self.empty_at = 0.0 if capsules else float("inf")  # start of the last poll that found nothing
+        self.empty_at = 0.0 if queue_groups else float("inf")  # start of the last poll that found nothing
         self._claim_in_progress = False
         # If a claim fails, it may still have committed and leased jobs that this process does not know about. This is the
         # monotonic time at which those leases expire.
@@ -238,7 +238,7 @@ class FetchLoop(ConnectedLoop):
                     if queue is None or self._serves(queue):
                         self._next_due = min(self._next_due, time.monotonic() + seconds)
                 case ["queue", str()] | ["look"]:
-                    self._claimer.look_soon()
+                    self._claimer.rescan_soon()
                     self._next_poll = 0.0
 
     def _claim(self) -> bool:
@@ -350,9 +350,9 @@ class FetchLoop(ConnectedLoop):
         self._next_due = float("inf")
         moved = lifecycle.move_due(self._queues())
         self._may_have_work |= bool(moved)
-        if len(moved) >= delayed.BATCH:
+        if len(moved) >= delayed.MAX_JOBS_PER_MOVE:
             self._next_due = 0.0  # The batch was full, so more delayed jobs may be due.
-        wake.announce({Level(queue, priority, suspect) for queue, priority, suspect, _ in moved})
+        wake.register_levels({Level(queue, priority, suspect) for queue, priority, suspect, _ in moved})
         new = {Level(q, p, s) for q, p, s, _ in moved} - self._levels.keys()
         if new:
             self._set_levels({**self._levels, **{level: level.queue in self._paused for level in new}})
@@ -390,7 +390,7 @@ class FetchLoop(ConnectedLoop):
         if changed := levels_now != self._levels:
             self._set_levels(levels_now)
             self._next_poll = now
-            self._claimer.look_soon()
+            self._claimer.rescan_soon()
         self._next_due = now + min(polled.due_in.values(), default=float("inf"))
         if polled.lapsed and (released := lifecycle.release_lapsed(polled.lapsed, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
@@ -404,7 +404,7 @@ class FetchLoop(ConnectedLoop):
         if self._found_nothing:
             self.empty_at = began
         if self._plan.burst and nothing_held and nothing and not polled.looked:
-            self._claimer.look_soon()
+            self._claimer.rescan_soon()
             self._next_poll = now
         self._may_have_work |= not nothing or not polled.looked
 
@@ -412,20 +412,20 @@ class FetchLoop(ConnectedLoop):
         """Discard the cached state after a failover. If this fails, the next poll is due at once and tries again."""
         self._found_nothing = False
         claims.completed.clear()
-        wake.forget_announced()
+        wake.clear_level_cache()
         # Register the known levels (queue and priority) on the new server. Producers that registered them on the old one
         # may not have noticed the failover yet.
-        wake.announce(self._levels)
+        wake.register_levels(self._levels)
         self._reset()
         self._new_server = False
         signals.server_changed.send_robust(sender=type(self))
 
-    def _recently_notified(self, polled: Polled, now: float) -> dict[Level, bool]:
+    def _recently_notified(self, polled: PollResult, now: float) -> dict[Level, bool]:
         """Return the recently notified levels (queue and priority), whose rows may be deleted or not written yet."""
         self._notified_levels = {level: until for level, until in self._notified_levels.items() if until > now}
         return {level: level.queue in polled.paused for level in self._notified_levels if level in self._levels}
 
-    def _nothing_in(self, polled: Polled) -> bool:
+    def _nothing_in(self, polled: PollResult) -> bool:
         return not any(not self._levels.get(level, True) for level in polled.free) and not polled.lapsed
 
     def _set_levels(self, levels: dict[Level, bool]) -> None:

@@ -26,12 +26,12 @@ from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, leases, retries
 from django_pgbus.streams.consuming.fence import Fence
-from django_pgbus.streams.consuming.handling import Handled
+from django_pgbus.streams.consuming.handling import RangeOutcome
 from django_pgbus.streams.consuming.leases import GroupId, Range
-from django_pgbus.streams.retry_entries import Alone, RetryOutcome
-from django_pgbus.tasks.execution.executor import announce
-from django_pgbus.tasks.execution.timeouts import Watch
-from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy, tidy_after_call
+from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
+from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.worker.isolation.cleanup import adopt_thread, reset_between_calls, reset_thread
 
 PREFETCH_RANGES: Final = 1  # ranges (batches of stream entries) claimed in advance while the handler is busy
 # Seconds between checks while an entry waits for an earlier entry with the same ordering key to be handled.
@@ -52,7 +52,7 @@ MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0
 class WorkItem:
     """Work for the handler thread: a range of consecutive stream entries with their ordering keys, or one entry to retry."""
 
-    lease: Range | Alone
+    lease: Range | RetryEntry
     keys: dict[int, str | None] = field(default_factory=dict)
 
 
@@ -61,7 +61,9 @@ class WorkResult:
     """The outcome of a `WorkItem`."""
 
     item: WorkItem
-    handled: Handled | RetryOutcome | None  # None if handling raised an unexpected error or was skipped at shutdown
+    handled: (
+        RangeOutcome | RetryOutcome | None
+    )  # None if handling raised an unexpected error or was skipped at shutdown
     seconds: float
 
 
@@ -69,7 +71,11 @@ class GroupRunner:
     """Runs one consumer group's handler on one item at a time, and holds the stream loop's state for that group."""
 
     def __init__(
-        self, consumer: Consumer, watch: Watch, on_deadline_set: Callable[[], None], on_item_done: Callable[[], None]
+        self,
+        consumer: Consumer,
+        watch: TimeoutWatch,
+        on_deadline_set: Callable[[], None],
+        on_item_done: Callable[[], None],
     ) -> None:
         self.consumer = consumer
         self.group: GroupId | None = None
@@ -105,7 +111,7 @@ class GroupRunner:
         self._on_item_done = on_item_done
         self._lock = threading.Lock()
         self._items: SimpleQueue[WorkItem | None] = SimpleQueue()
-        self._held: set[Range | Alone] = set()
+        self._held: set[Range | RetryEntry] = set()
         self._waiting = 0
         self._busy = False
         self._stopping = threading.Event()
@@ -123,7 +129,7 @@ class GroupRunner:
         """Return whether an item is queued or running, or its result has not been written."""
         return self._busy or bool(self._waiting) or bool(self.ended)
 
-    def held(self) -> list[Range | Alone]:
+    def held(self) -> list[Range | RetryEntry]:
         """Return the leases on stream entries that this process holds for the consumer group. Thread-safe."""
         with self._lock:
             return list(self._held)
@@ -145,7 +151,7 @@ class GroupRunner:
             item.lease.superseded = True
         self._items.put(item)
 
-    def drop(self, lease: Range | Alone) -> None:
+    def drop(self, lease: Range | RetryEntry) -> None:
         """Stop tracking a lease that was committed, released or lost."""
         with self._lock:
             self._held.discard(lease)
@@ -208,7 +214,7 @@ class GroupRunner:
         if self._at_gap:
             self._may_pass_gap()
 
-    def advance(self, claim: leases.Claim) -> bool:
+    def advance(self, claim: leases.RangeClaim) -> bool:
         """Record the stream position that a claim reached, and return whether it moved forward."""
         assert claim.claimed is not None
         moved = claim.claimed > self.claimed
@@ -226,15 +232,15 @@ class GroupRunner:
         assert self.group is not None
         if self.fence.settled <= self.claimed:
             return False
-        return leases.may_pass(self.group, self.fence) or self.fence.passable > self.claimed
+        return leases.may_pass_gaps(self.group, self.fence) or self.fence.passable > self.claimed
 
     def _next_entry_exists(self) -> bool:
         assert self.group is not None
-        return bool(sql.NEXT_IS_THERE.of(self.group.stream).tuples(position=self.claimed + 1)[0][0])
+        return bool(sql.NEXT_ENTRY_EXISTS.of(self.group.stream).tuples(position=self.claimed + 1)[0][0])
 
     # --- retry entries; called by the stream loop -------------------------------------------------------
 
-    def claim_retries(self, sent: float, *, lease_seconds: float, poll_seconds: float) -> list[Alone]:
+    def claim_retries(self, sent: float, *, lease_seconds: float, poll_seconds: float) -> list[RetryEntry]:
         """
         Claim the stream entries that are due for a retry. `sent` is the current monotonic time.
 
@@ -298,7 +304,7 @@ class GroupRunner:
         return not self._stopping.wait(KEY_CHECK_SECONDS)
 
     @contextlib.contextmanager
-    def limited(self, held: Range | Alone, timeout: float | None) -> Iterator[None]:
+    def limited(self, held: Range | RetryEntry, timeout: float | None) -> Iterator[None]:
         """Interrupt the enclosed handler call after `timeout` seconds, or when its lease is lost."""
         self._watch.arm(held, timeout)
         if timeout is not None:
@@ -309,16 +315,16 @@ class GroupRunner:
             try:
                 self._watch.disarm()
             finally:
-                tidy_after_call()
+                reset_between_calls()
 
     @contextlib.contextmanager
-    def awaited(self, held: Range | Alone, timeout: float | None) -> Iterator[None]:
+    def awaited(self, held: Range | RetryEntry, timeout: float | None) -> Iterator[None]:
         """End the process if the enclosed async handler call times out and still has not stopped by its hard time limit."""
         try:
             with self._watch.awaiting(held, timeout, self._on_deadline_set):
                 yield
         finally:
-            tidy_after_call()
+            reset_between_calls()
 
     def _work(self) -> None:
         adopt_thread()
@@ -327,12 +333,12 @@ class GroupRunner:
             caches.all()
         while (item := self._next()) is not None:
             began = time.monotonic()
-            handled: Handled | RetryOutcome | None = None
+            handled: RangeOutcome | RetryOutcome | None = None
             try:
-                tidy(idle=False)
+                reset_thread(idle=False)
                 handled = self._handle(item)
             except BaseException as error:  # The thread must survive for the next item.
-                announce(f"stream {self.consumer.name}", error)
+                report_error(f"stream {self.consumer.name}", error)
             self.ended.append(WorkResult(item, handled, time.monotonic() - began))
             self._busy = False
             self._on_item_done()
@@ -342,22 +348,22 @@ class GroupRunner:
     def _next(self) -> WorkItem | None:
         if self._items.empty():
             with contextlib.suppress(Exception):
-                tidy(idle=True)
+                reset_thread(idle=True)
         item = self._items.get()
         self._busy = True
         with self._lock:
             self._waiting -= item is not None
         return item
 
-    def _handle(self, item: WorkItem) -> Handled | RetryOutcome | None:
+    def _handle(self, item: WorkItem) -> RangeOutcome | RetryOutcome | None:
         lease = item.lease
         if isinstance(lease, Range):
             if lease.is_lost:
-                return Handled(upto=lease.low, lost=True)
+                return RangeOutcome(upto=lease.low, lost=True)
             if self.stopping():
-                return Handled(upto=lease.low)
+                return RangeOutcome(upto=lease.low)
             return handling.handle(self.consumer, lease, self, item.keys)
         if self.stopping() and not lease.is_lost:
-            retry_entries.hand_back(lease)
+            retry_entries.requeue(lease)
             return None
-        return retries.handle_alone(self.consumer, lease, self)
+        return retries.handle_retry(self.consumer, lease, self)

@@ -12,10 +12,10 @@ from uuid import UUID
 import django_pgbus
 from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
-from django_pgbus.postgres.stall_detection import PATIENCE
+from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
+from django_pgbus.postgres.stall_detection import STALL_SECONDS
 from django_pgbus.queues import heartbeat, proxy_renewals
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
@@ -42,7 +42,7 @@ class HeartbeatLoop(ConnectedLoop):
         worker: UUID,
         supervisor: UUID | None,
         name: str,
-        held: Held,
+        held: HeldDeliveries,
         status: Callable[[], dict[str, Any]],
         on_superseded: Callable[[Delivery], None],
         on_discarded: Callable[[Delivery], None],
@@ -56,7 +56,7 @@ class HeartbeatLoop(ConnectedLoop):
     ) -> None:
         # Use short network timeouts. This thread must notice when leases could not be renewed, so it must not hang on a
         # database host that does not respond.
-        patience = max(1.0, min(PATIENCE, plan.beat / 2))
+        patience = max(1.0, min(STALL_SECONDS, plan.beat / 2))
         super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), patience=patience)
         self._plan = plan
         self._worker = worker
@@ -80,7 +80,7 @@ class HeartbeatLoop(ConnectedLoop):
     def connected(self) -> None:
         """Limit each statement to half a heartbeat interval. A renewal that takes longer fails and is retried."""
         PIN_PLANS.hold()
-        IMPATIENT.hold(milliseconds=str(int(self._plan.beat * 500)))
+        STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.beat * 500)))
 
     def work(self) -> float:
         """Send one heartbeat."""
@@ -139,9 +139,9 @@ class HeartbeatLoop(ConnectedLoop):
             self._deregister()
 
     def _deregister(self) -> None:
-        sql.LEAVE.count(worker=self._worker)
+        sql.DELETE_WORKER.count(worker=self._worker)
         if self.is_dispatcher:
-            sql.RESIGN.count(worker=self._worker)
+            sql.RELEASE_LEADERSHIP.count(worker=self._worker)
 
     def run(self) -> None:
         """Send heartbeats until `stop()` is called, then delete the worker row."""
@@ -158,7 +158,7 @@ class HeartbeatLoop(ConnectedLoop):
 
     def _write_heartbeat(self) -> None:
         """Update the worker row, and try to become the leader of the maintenance sweeps if no process is."""
-        row = sql.BEAT.row(
+        row = sql.HEARTBEAT.row(
             id=self._worker,
             supervisor=self._supervisor,
             name=self._name,
@@ -175,7 +175,7 @@ class HeartbeatLoop(ConnectedLoop):
         was_dispatcher = self.is_dispatcher
         if row.is_vacant and not row.is_dispatcher:
             term = f"{self._plan.lease} seconds"
-            self.is_dispatcher = bool(sql.RUN_FOR_OFFICE.rows(office=LEADER_ROLE, worker=self._worker, term=term))
+            self.is_dispatcher = bool(sql.ACQUIRE_LEADERSHIP.rows(office=LEADER_ROLE, worker=self._worker, term=term))
         else:
             self.is_dispatcher = row.is_dispatcher
         if self.is_dispatcher and not was_dispatcher:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.postgres.listen import Listener as Session
 from django_pgbus.worker.loops.base import Loop
-from django_pgbus.worker.shutdown import Demands
+from django_pgbus.worker.shutdown import ShutdownRequests
 
 SELF_TEST_INTERVAL_SECONDS: Final = 60.0  # between test notifications that the listener sends to itself
 MAX_WAIT_SECONDS: Final = 3600.0
@@ -30,7 +30,7 @@ class ListenLoop(Loop):
         self._on_notifications = on_notifications
         self._on_connected = on_connected
         # Lets stop() interrupt the wait for notifications. This instance installs no signal handlers.
-        self._interrupt = Demands()
+        self._interrupt = ShutdownRequests()
         self._next_test = 0.0
         self.is_receiving: bool | None = None
 
@@ -74,7 +74,7 @@ class ListenLoop(Loop):
             self._session.close()
 
     def _self_test(self) -> None:
-        received, others = self._session.hears_itself()
+        received, others = self._session.self_test()
         self._deliver(others)
         if received and self.is_receiving is False:
             signals.listener_hears.send_robust(sender=type(self))

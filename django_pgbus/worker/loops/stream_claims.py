@@ -13,13 +13,13 @@ from django_pgbus.streams import groups
 from django_pgbus.streams.consuming import handling, keys, leases, routing
 from django_pgbus.streams.consuming.leases import Range
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
-from django_pgbus.worker.loops.stream_state import StreamState
+from django_pgbus.worker.loops.stream_state import StreamLoopState
 
 
 class StreamClaimer:
     """Claims stream entries for the stream loop. It runs in that loop's thread and uses its connection."""
 
-    def __init__(self, shared: StreamState) -> None:
+    def __init__(self, shared: StreamLoopState) -> None:
         self._shared = shared
 
     def claim(self, runner: GroupRunner) -> bool:
@@ -82,7 +82,7 @@ class StreamClaimer:
 
     def _send_claim(
         self, runner: GroupRunner, token: uuid.UUID, done: Range | None, *, is_first: bool = False
-    ) -> leases.Claim:
+    ) -> leases.RangeClaim:
         assert runner.group is not None
         return leases.claim(
             runner.group,

@@ -8,26 +8,26 @@ from functools import partial
 from django_pgbus import signals
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import handling, leases
-from django_pgbus.streams.consuming.leases import Failure
-from django_pgbus.streams.retry_entries import Alone, RetryOutcome
+from django_pgbus.streams.consuming.leases import EntryFailure
+from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkResult
-from django_pgbus.worker.loops.stream_state import StreamState
+from django_pgbus.worker.loops.stream_state import StreamLoopState
 
 
 class ResultWriter:
     """Stores the results of stream handlers. It runs in the stream loop's thread and uses that loop's connection."""
 
-    def __init__(self, shared: StreamState) -> None:
+    def __init__(self, shared: StreamLoopState) -> None:
         self._shared = shared
 
     def write(self, runner: GroupRunner, ended: WorkResult) -> None:
         """Mark the entries that a handler finished as done, release those it did not reach, and send the signals."""
         lease, handled = ended.item.lease, ended.handled
         runner.on_result()
-        if isinstance(lease, Alone):
+        if isinstance(lease, RetryEntry):
             self._write_retry(runner, lease, handled, ended.seconds)
             return
-        if not isinstance(handled, handling.Handled):  # The outcome is unknown, so let the lease expire.
+        if not isinstance(handled, handling.RangeOutcome):  # The outcome is unknown, so let the lease expire.
             runner.drop(lease)
             return
         if handled.unknown:
@@ -35,7 +35,7 @@ class ResultWriter:
             # handled again. That counts like a takeover after a crash, because the handler itself may be breaking the
             # connection every time.
             runner.drop(lease)
-            if (found := leases.begin_again(lease.group, lease.token)) is not None:
+            if (found := leases.resume_range(lease.group, lease.token)) is not None:
                 self._shared.resume(runner, found, lease.confirmed_at)
             return
         stored = not handled.lost
@@ -43,7 +43,7 @@ class ResultWriter:
         if handled.ended or handled.lost:
             self._shared.release(runner, lease, ended=stored)
         elif handled.upto < lease.high:
-            hand_back = partial(leases.hand_back, lease.token, handled.upto, handled.failures)
+            hand_back = partial(leases.requeue, lease.token, handled.upto, handled.failures)
             stored = leases.settle(lease, hand_back, dead=dead)
             self._shared.release(runner, lease, ended=stored)
         elif handled.failures or runner.consumer.key is not None:
@@ -55,13 +55,19 @@ class ResultWriter:
                 runner.done.append(lease)
             while len(runner.done) > 1:
                 self.commit_done(runner)
-        self._report_handled(runner, handled if stored else handling.Handled(upto=lease.low, lost=True), ended.seconds)
+        self._report_handled(
+            runner, handled if stored else handling.RangeOutcome(upto=lease.low, lost=True), ended.seconds
+        )
 
     def _write_retry(
-        self, runner: GroupRunner, lease: Alone, handled: handling.Handled | RetryOutcome | None, seconds: float
+        self,
+        runner: GroupRunner,
+        lease: RetryEntry,
+        handled: handling.RangeOutcome | RetryOutcome | None,
+        seconds: float,
     ) -> None:
         """Report the outcome of a retried entry, or of those waiting behind it. The handler thread has stored it."""
-        if isinstance(handled, handling.Handled):
+        if isinstance(handled, handling.RangeOutcome):
             lost, unknown = handled.lost, handled.unknown
         else:
             lost, unknown = handled == RetryOutcome.LOST, handled == RetryOutcome.UNKNOWN
@@ -71,13 +77,13 @@ class ResultWriter:
         self._shared.release(runner, lease, ended=not lost)
         if lease.key is not None:
             runner.on_key_freed(lease.key)
-        if isinstance(handled, handling.Handled):
+        if isinstance(handled, handling.RangeOutcome):
             self._report_handled(runner, handled, seconds)
         else:
             self._shared.failed += handled in {RetryOutcome.RESCHEDULED, RetryOutcome.DEAD}
         self._shared.next_probe = 0.0
 
-    def _report_handled(self, runner: GroupRunner, handled: handling.Handled, seconds: float) -> None:
+    def _report_handled(self, runner: GroupRunner, handled: handling.RangeOutcome, seconds: float) -> None:
         self._report_failures(runner, handled.failures)
         signals.range_handled.send_robust(
             sender=self._shared.sender,
@@ -88,7 +94,7 @@ class ResultWriter:
             seconds=seconds,
         )
 
-    def _report_failures(self, runner: GroupRunner, failures: Sequence[Failure]) -> None:
+    def _report_failures(self, runner: GroupRunner, failures: Sequence[EntryFailure]) -> None:
         named = {"sender": self._shared.sender, "stream": runner.consumer.stream, "group": runner.consumer.group}
         for failure in failures:
             error = {"exception": failure.exception, "traceback": failure.traceback, "exc_info": failure.exc_info}

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.streams.consuming import handling, leases
-from django_pgbus.streams.consuming.leases import TAKEN_APART_AFTER, Lease, Range
-from django_pgbus.streams.retry_entries import Alone
+from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
+from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 
@@ -20,7 +20,7 @@ PROGRESS_WRITE_SECONDS: Final = 1.0
 
 
 @dataclass(slots=True, eq=False)
-class StreamState:
+class StreamLoopState:
     """State that applies to all consumer groups of a process. Each `GroupRunner` holds the state of one group."""
 
     plan: ProcessPlan
@@ -38,7 +38,7 @@ class StreamState:
         """Make sure that the groups' progress is written within `PROGRESS_WRITE_SECONDS`."""
         self.next_progress_write = min(self.next_progress_write, now + PROGRESS_WRITE_SECONDS)
 
-    def start_lease(self, lease: Lease, sent: float) -> None:
+    def start_lease(self, lease: StreamLease, sent: float) -> None:
         """Record that the lease period began at `sent`, the monotonic time at which its claim was sent."""
         lease.confirmed_at, lease.lasts = sent, self.plan.lease
 
@@ -46,16 +46,16 @@ class StreamState:
         """Queue a range of entries that was claimed before. If it keeps crashing workers, retry its entries one by one."""
         self.start_lease(found, confirmed_at)
         known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
-        if found.reclaims >= TAKEN_APART_AFTER:
+        if found.reclaims >= SPLIT_AFTER_CLAIMS:
             held = {position: key for position, key in known.items() if key is not None}
-            count = leases.take_apart(found, held, "")
+            count = leases.split(found, held, "")
             signals.range_taken_apart.send_robust(sender=self.sender, **self.signal_args(runner, found), count=count)
             runner.on_range_split()
         else:
             runner.put(WorkItem(found, known))
         self.idle = False
 
-    def release(self, runner: GroupRunner, lease: Range | Alone, *, ended: bool) -> None:
+    def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
         """Stop tracking a lease. `ended=False` means that it was lost before the commit, and sends `range_lost`."""
         runner.drop(lease)
         if not ended:
@@ -63,7 +63,7 @@ class StreamState:
         self.schedule_progress_write(time.monotonic())
 
     @staticmethod
-    def signal_args(runner: GroupRunner, lease: Lease) -> dict[str, Any]:
+    def signal_args(runner: GroupRunner, lease: StreamLease) -> dict[str, Any]:
         """Return the stream, group and positions of a lease, as arguments for the `range_*` signals."""
         low, high = lease.span
         return {"stream": runner.consumer.stream, "group": runner.consumer.group, "low": low, "high": high}

@@ -23,14 +23,14 @@ from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
-from django_pgbus.tasks.execution.timeouts import Watch
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import FIRST_BACKOFF_SECONDS, backoff
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.group_runner import GroupRunner
 from django_pgbus.worker.loops.stream_claims import StreamClaimer
 from django_pgbus.worker.loops.stream_results import ResultWriter
-from django_pgbus.worker.loops.stream_state import StreamState
+from django_pgbus.worker.loops.stream_state import StreamLoopState
 
 # How long to keep checking for new entries after a notification. Producers suppress notifications that closely follow one
 # another.
@@ -60,13 +60,13 @@ class StreamLoop(ConnectedLoop):
         plan: ProcessPlan,
         worker: uuid.UUID,
         consumers: Sequence[Consumer],
-        watch: Watch,
+        watch: TimeoutWatch,
         on_deadline_set: Callable[[], None],
         on_progress: Callable[[], None],
         on_lease_lost: Callable[[], None],
     ) -> None:
         super().__init__()
-        self._shared = StreamState(plan, worker, type(self), on_progress, idle=not consumers)
+        self._shared = StreamLoopState(plan, worker, type(self), on_progress, idle=not consumers)
         self._claimer = StreamClaimer(self._shared)
         self._results = ResultWriter(self._shared)
         self._runners = [GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake) for consumer in consumers]
@@ -353,7 +353,7 @@ class StreamLoop(ConnectedLoop):
         runner.paused = row.paused
         runner.may_have_work = runner.has_expired_range = False
         runner.due_at = now + min((d for d in (row.due_in, row.lapses_in) if d is not None), default=float("inf"))
-        if (reason := groups.why_refused(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
+        if (reason := groups.halt_reason(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
             self._set_halted(runner, reason)
         if runner.refused or runner.paused:
             runner.suspend()

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import time
 
-from django_pgbus.queues.heartbeat import Held
+from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 
 
 class SuspectGate:
     """Decides when the fetch loop may claim the next suspect (a job that was running when its process crashed)."""
 
-    def __init__(self, held: Held, lease_seconds: float) -> None:
+    def __init__(self, held: HeldDeliveries, lease_seconds: float) -> None:
         self.waiting = False  # True if jobs that were running during a crash may be waiting in the queues
         self._held = held
         self._lease_seconds = lease_seconds

@@ -16,12 +16,12 @@ from asgiref.sync import sync_to_async
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import sync_calls
-from django_pgbus.tasks.execution.executor import announce
+from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception
-from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, tidy
+from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, reset_thread
 
-TIDY_EVERY: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
+CLEANUP_INTERVAL_SECONDS: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
 
 # All coroutine pools of this process. They share asgiref's sync thread, so a pool that cleans up that thread's database
 # connections must know whether another pool is using them.
@@ -130,10 +130,10 @@ class CoroutinePool:
             try:
                 loop.run_forever()
             except (SystemExit, KeyboardInterrupt) as error:
-                announce("event loop of the async jobs", error)
+                report_error("event loop of the async jobs", error)
                 with contextlib.suppress(Exception):
                     # Clean up database connections, which a receiver of the error signal may have opened in this thread.
-                    tidy(idle=True)
+                    reset_thread(idle=True)
 
     def stop(self) -> None:
         """Stop the event loop's thread without cancelling the running jobs. Thread-safe."""
@@ -169,7 +169,7 @@ class CoroutinePool:
                 if cell is not None:
                     self._free.append(cell)
             now = time.monotonic()
-            is_due = not self._tasks or helper_threads.retired or now - self._cleaned_at > TIDY_EVERY
+            is_due = not self._tasks or helper_threads.retired or now - self._cleaned_at > CLEANUP_INTERVAL_SECONDS
             if is_due or any(map(is_left_open, self._connections)):
                 self._cleaned_at = now
                 # Async code makes its sync ORM calls in asgiref's thread, so the cleanup must run there too.
@@ -179,7 +179,7 @@ class CoroutinePool:
     def _clean_up(self) -> None:
         in_use = any(pool._tasks and not pool._stopped for pool in list(_pools))
         find_connections()
-        tidy(idle=not in_use, in_use=in_use)
+        reset_thread(idle=not in_use, in_use=in_use)
         self._connections = find_connections()
         if not self._tasks:
             self._close_caches()

@@ -8,10 +8,10 @@ from itertools import groupby
 from typing import Any, Final
 
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks.execution.executor import NOT_NOW, Executor, Outcome, Run
+from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker import config
-from django_pgbus.worker.ipc.scoreboard import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Board, coroutine_cells
+from django_pgbus.worker.ipc.scoreboard import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Scoreboard, coroutine_cells
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
 
@@ -28,17 +28,17 @@ class QueueGroup:
 
     def __init__(
         self,
-        spec: config.Capsule,
+        spec: config.QueueGroupSpec,
         executor: Executor,
         on_outcome: Callable[[Outcome], None],
         on_started: Callable[[Delivery], None],
         on_capacity: Callable[[], None],
         name: str,
-        board: Board | None = None,
+        board: Scoreboard | None = None,
         first: int = 0,
     ) -> None:
         """`first` is the index of this group's first cell in `board`, the shared array of running jobs' ids."""
-        board = board or Board.private([spec.threads])
+        board = board or Scoreboard.private([spec.threads])
         self.spec = spec
         self._ranks: list[list[Level]] = []
         self._turn = 0
@@ -171,18 +171,18 @@ class QueueGroup:
         if run is not None:
             self._ended(run.sync())
 
-    async def _arun(self, run: Run) -> None:
+    async def _arun(self, run: JobRun) -> None:
         try:
             outcome = await self._executor.arun(run)
         except BaseException as error:
             # Turn any error into an outcome. A job without one would have its lease renewed forever.
-            outcome = self._executor.without_outcome(run, error)
+            outcome = self._executor.outcome_after_internal_error(run, error)
         self._ended(outcome)
 
-    def _prepare(self, delivery: Delivery) -> Run | None:
+    def _prepare(self, delivery: Delivery) -> JobRun | None:
         """Return the run of a sync job. Return None after starting an async job or reporting one that cannot run."""
         prepared: Any = self._executor.prepare(delivery)
-        if not isinstance(prepared, Run):
+        if not isinstance(prepared, JobRun):
             self._ended(prepared)
             return None
         self._on_started(delivery)
@@ -193,8 +193,8 @@ class QueueGroup:
                 # The event loop could not be started. Reschedule the job: if the error escaped, this job and the others
                 # claimed with it would be held forever.
                 # Stop claiming for a while. Otherwise this process would reschedule jobs that other workers could run.
-                self._backoff_until = time.monotonic() + NOT_NOW
-                self._ended(self._executor.not_now(prepared, "start of the event loop", error))
+                self._backoff_until = time.monotonic() + START_RETRY_SECONDS
+                self._ended(self._executor.snooze_unstarted(prepared, "start of the event loop", error))
             return None
         return prepared
 

@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable
 from queue import SimpleQueue
 
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.executor import announce
-from django_pgbus.worker.isolation.cleanup import adopt_thread, tidy
+from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.worker.isolation.cleanup import adopt_thread, reset_thread
 
 
 class ThreadPool:
@@ -114,7 +114,7 @@ class ThreadPool:
         """Report once that a thread could not be started. `wake_if_stalled()` retries, and stalled jobs are requeued."""
         if not self._start_failed:
             self._start_failed = True
-            announce("start of a thread", error)
+            report_error("start of a thread", error)
 
     def _work(self, number: int) -> None:
         """Run buffered jobs in this thread. When the buffer is empty, clean up the connections and sleep until woken."""
@@ -141,14 +141,14 @@ class ThreadPool:
             try:
                 run(delivery)
             except BaseException as error:  # The thread must survive, because the pool would not replace it.
-                announce("thread of a pool", error)
+                report_error("thread of a pool", error)
             set_running(number, 0)
 
 
 def _clean_up(*, idle: bool) -> None:
     try:
-        tidy(idle=idle)
+        reset_thread(idle=idle)
     # Report a failed cleanup instead of raising. Otherwise the thread would exit while counted as busy, and its job would
     # be held forever.
     except Exception as error:
-        announce("tidying of connections", error)
+        report_error("tidying of connections", error)

@@ -24,12 +24,12 @@ from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lin
 from django_pgbus.worker.database_override import use_database
 from django_pgbus.worker.django_setup import set_up
 from django_pgbus.worker.ipc.reports import ReportReader, Reports
-from django_pgbus.worker.ipc.scoreboard import Board, places_for
+from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
 from django_pgbus.worker.ipc.vitals import Vitals
 from django_pgbus.worker.isolation import inheritance
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownStage
 from django_pgbus.worker.supervisor import process_group
-from django_pgbus.worker.supervisor.child_state import Holding, Ledger
+from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
 from django_pgbus.worker.supervisor.start_failures import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
@@ -52,7 +52,7 @@ class Child:
         """Start the process. Raise OSError if the system cannot create it."""
         self.id = uuid.uuid4()
         self.name = name
-        self.ledger = Ledger()
+        self.reported = ChildState()
         self.asked = ShutdownStage.RUN
         self.killed = False
         self.began = time.monotonic()
@@ -67,8 +67,8 @@ class Child:
         self._echoes, echoes_of_child = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
-        self._board = Board.shared(_spawn, [group.threads for group in plan.capsules])
-        self.vitals = Vitals(_spawn, sum(places_for(group.threads) for group in plan.capsules))
+        self._board = Scoreboard.shared(_spawn, [group.threads for group in plan.queue_groups])
+        self.vitals = Vitals(_spawn, sum(cells_for(group.threads) for group in plan.queue_groups))
         start_method = inheritance.chosen_start_method()
         # Not a daemon process, because those may not have children and tasks may need to start processes.
         self.process = _spawn.Process(
@@ -111,12 +111,12 @@ class Child:
             self._read_stacks()
         if self.reader.fileno() not in ready:
             return False
-        states = self.ledger.states
+        states = self.reported.states
         for message in self.reader.read():
-            self.ledger.enter(message)
-        if self.ledger.states != states:
+            self.reported.enter(message)
+        if self.reported.states != states:
             self.reported_at = time.monotonic()
-            if self.ledger.state.get("database") is not False:
+            if self.reported.state.get("database") is not False:
                 self.heartbeat_at = self.reported_at
         return True
 
@@ -134,13 +134,13 @@ class Child:
         self._signal(number)
 
     def kill_for_timeout(self) -> None:
-        """Kill the process because a run exceeded its hard timeout. The caller records which run in `ledger`."""
+        """Kill the process because a run exceeded its hard timeout. The caller records which run in `reported`."""
         self._signal(signal.SIGKILL)
 
-    def held(self) -> list[Holding]:
+    def held(self) -> list[HeldJob]:
         """Return the jobs that the process has claimed and not yet finished or requeued."""
-        self.ledger.ran = self._board.running()
-        return self.ledger.held()
+        self.reported.ran = self._board.running()
+        return self.reported.held()
 
     def probe(self) -> None:
         """
@@ -191,8 +191,8 @@ class Child:
     def collect(self) -> None:
         """Read the last reports of the exited process, then close its pipes and its process handle."""
         for message in self.reader.read_to_the_end():
-            self.ledger.enter(message)
-        self.ledger.ran = self._board.running()
+            self.reported.enter(message)
+        self.reported.ran = self._board.running()
         self.reader.close()
         self._stacks.close()
         self._echoes.close()
@@ -234,7 +234,7 @@ def run(
     reports: Connection,
     stacks: Connection,
     name: str,
-    board: Board,
+    board: Scoreboard,
     *,
     start_method: str | None,
     vitals: Vitals,

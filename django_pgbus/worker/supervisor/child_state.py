@@ -1,7 +1,7 @@
 """
 The supervisor's record of one worker process, built from the reports that the process sends.
 
-It is updated for every job, so it stores plain tuples and ids. `Holding` objects are built only on request.
+It is updated for every job, so it stores plain tuples and ids. `HeldJob` objects are built only on request.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from django_pgbus.worker.ipc.reports import ClaimedJob, ClaimReport
 STREAM_HANDLER_ID: Final = 0  # stands for a stream handler where a job id is expected; no job has the id 0
 
 
-class Holding(NamedTuple):
+class HeldJob(NamedTuple):
     """A job that the worker process has claimed and not yet finished or requeued."""
 
     id: int
@@ -38,12 +38,12 @@ class TimedOut(NamedTuple):
     ran_for: float = 0.0
     claimed_at: int | None = None
 
-    def is_of(self, held: Holding) -> bool:
+    def is_of(self, held: HeldJob) -> bool:
         """Return whether the timed-out run is that of `held`, and not an earlier run of the same job."""
         return held.id == self.id and held.claimed_at == self.claimed_at
 
 
-class Ledger:
+class ChildState:
     """The jobs, stream leases and status that one worker process has reported."""
 
     def __init__(self) -> None:
@@ -91,7 +91,7 @@ class Ledger:
     def __len__(self) -> int:
         return len(self._claims)
 
-    def held(self) -> list[Holding]:
+    def held(self) -> list[HeldJob]:
         """
         Return the jobs that the process has claimed and not yet finished or requeued.
 
@@ -99,7 +99,7 @@ class Ledger:
         """
         ran = self.ran
         return [
-            Holding(
+            HeldJob(
                 id=id,
                 delivery=delivery,
                 started=id in self._started or (ran is not None and id in ran),

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from django_pgbus import signals
-from django_pgbus.worker.ipc.vitals import Limit
+from django_pgbus.worker.ipc.vitals import HardLimit
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import TimedOut
 
@@ -53,8 +53,8 @@ class HardTimeoutMonitor:
     def __init__(self, child: Child) -> None:
         self._child = child
         self._next = 0.0
-        self._seen: dict[Limit, ThreadUsage] = {}
-        self._stuck: Limit | None = None
+        self._seen: dict[HardLimit, ThreadUsage] = {}
+        self._stuck: HardLimit | None = None
 
     def check(self, now: float) -> float:
         """Kill the process if one of its runs is stuck. Return the time of the next check."""
@@ -70,7 +70,7 @@ class HardTimeoutMonitor:
             self._child.force_stack_dump()
         return self._next
 
-    def _find_stuck(self, now: float) -> Limit | None:
+    def _find_stuck(self, now: float) -> HardLimit | None:
         child = self._child
         overdue = child.vitals.overdue(now)
         before, self._seen = self._seen, {}
@@ -80,7 +80,7 @@ class HardTimeoutMonitor:
         self._seen = {limit: usage_of(child.pid, limit.thread) for limit in overdue}
         used = {limit: usage.since(before[limit]) for limit, usage in self._seen.items() if limit in before}
         others = {job.id for job in child.held() if job.running} - {limit.id for limit in overdue}
-        has_other_work = bool(others or child.ledger.ranges)
+        has_other_work = bool(others or child.reported.ranges)
         stuck = [
             limit
             for limit, usage in used.items()
@@ -88,9 +88,9 @@ class HardTimeoutMonitor:
         ]
         return max(stuck, key=lambda limit: (not used[limit].waits_for_gil, used[limit].cpu), default=None)
 
-    def _kill(self, stuck: Limit, now: float) -> None:
+    def _kill(self, stuck: HardLimit, now: float) -> None:
         child = self._child
-        child.ledger.timed_out = TimedOut(stuck.id, stuck.max_attempts or None, now - stuck.began, stuck.claimed_at)
+        child.reported.timed_out = TimedOut(stuck.id, stuck.max_attempts or None, now - stuck.began, stuck.claimed_at)
         child.kill_for_timeout()
         signals.process_timed_out.send_robust(
             type(self),

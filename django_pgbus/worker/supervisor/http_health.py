@@ -73,8 +73,8 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
     if child is None:
         reason = f"exited {slot.failures} times in a row, restarting" if slot.failures else "not running"
         return {"name": slot.name, "pid": None, "state": "down", "reason": reason}
-    reported = child.ledger.state
-    state = child.ledger.phase
+    reported = child.reported.state
+    state = child.reported.phase
     if watchdog is not None and watchdog.stalled:
         reason = f"no heartbeat for {now - child.reported_at:.0f} s"
     elif reported.get("database") is False:
@@ -89,7 +89,7 @@ def _process(slot: _Slot, now: float) -> dict[str, Any]:
         "state": state,
         "reason": reason,
         "running": reported.get("running", 0),
-        "done": child.ledger.done,
+        "done": child.reported.done,
         "listening": reported.get("listening"),
         "beat_age": round(now - child.reported_at, 1),
     }

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import ClassVar, Final
 
-from django_pgbus.postgres.own_connection import IMPATIENT, PIN_PLANS
+from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams.consuming import leases
@@ -27,7 +27,7 @@ from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.vitals import Vitals
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.supervisor.child import Child
-from django_pgbus.worker.supervisor.child_state import Holding
+from django_pgbus.worker.supervisor.child_state import HeldJob
 
 LATE_AFTER_INTERVALS: Final = 1.25  # A heartbeat counts as late after this many heartbeat intervals.
 MIN_PROBE_SECONDS: Final = 0.1
@@ -38,8 +38,8 @@ class Renewal:
     """A request to renew the leases of a busy worker process. `asked_at` is when the process was found to be busy."""
 
     worker: uuid.UUID
-    jobs: list[Holding]
-    ranges: list[leases.Held]
+    jobs: list[HeldJob]
+    ranges: list[leases.LeaseId]
     vitals: Vitals
     asked_at: float
 
@@ -65,14 +65,14 @@ class Prober:
             return self._next
         self._next = now + self._beat / 4
         if self._probed_at is None:
-            if len(child.ledger) or child.ledger.ranges:
+            if len(child.reported) or child.reported.ranges:
                 self._probed_at, self._next = now, now + self._probe_seconds
                 child.probe()
         elif not child.has_echoed():
             self._next = now + self._probe_seconds
         else:
             if child.vitals.answered_at < self._probed_at and not child.is_suspended:
-                ranges = [held for group in child.ledger.ranges.values() for held in group]
+                ranges = [held for group in child.reported.ranges.values() for held in group]
                 self._renew(
                     Renewal(worker=child.id, jobs=child.held(), ranges=ranges, vitals=child.vitals, asked_at=now)
                 )
@@ -111,7 +111,7 @@ class LeaseRenewer(ConnectedLoop):
     def connected(self) -> None:
         """Apply the same session settings as the heartbeat thread."""
         PIN_PLANS.hold()
-        IMPATIENT.hold(milliseconds=str(int(self._plan.beat * 500)))
+        STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.beat * 500)))
 
     def work(self) -> float:
         """Run the pending renewals."""
@@ -131,14 +131,14 @@ def renew(renewal: Renewal, lease: float) -> None:
     The worker process learns of lost leases and discard requests from its own next heartbeat.
     Locks: messages, semaphore_slots, processed_events, stream_leases, stream_exceptions (all with SKIP LOCKED).
     """
-    held = heartbeat.Held()
+    held = heartbeat.HeldDeliveries()
     held.add(_as_delivery(job) for job in renewal.jobs)
     heartbeat.renew(held, lease)
     if renewal.ranges:
         leases.renew(renewal.ranges, lease)
 
 
-def _as_delivery(job: Holding) -> Delivery:
+def _as_delivery(job: HeldJob) -> Delivery:
     """Build a `Delivery` (a claimed job) with only the fields that are needed to renew its lease."""
     return Delivery(
         id=job.id,

@@ -28,7 +28,7 @@ from django_pgbus.tasks import lifecycle, outcomes, sweeps
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.base import Loop, backoff
 from django_pgbus.worker.loops.counting import count_at_once
-from django_pgbus.worker.supervisor.child_state import Holding, TimedOut
+from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 
 # How often the supervisor tries to requeue the jobs of a worker process that has exited. Connection losses and
@@ -40,13 +40,13 @@ MAX_BACKOFF_SECONDS: Final = 2.0
 class Repairer(Protocol):
     """The database updates that clean up after an exited worker process. `DatabaseRepairs` implements them."""
 
-    def reap(self, held: Sequence[Holding]) -> None:
+    def reap(self, held: Sequence[HeldJob]) -> None:
         """Requeue a crashed process's jobs, marked as possible causes of the crash. Started jobs count an attempt."""
 
-    def hand_back(self, held: Sequence[Holding]) -> None:
+    def hand_back(self, held: Sequence[HeldJob]) -> None:
         """Requeue jobs without counting an attempt."""
 
-    def fail_timed_out(self, held: Holding, timed_out: TimedOut, worker: uuid.UUID) -> None:
+    def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:
         """Record a failed attempt for the job whose hard timeout ended the process."""
 
     def hand_back_unreported(self, worker: uuid.UUID) -> None:
@@ -68,7 +68,7 @@ class Repair:
 
     ending: ExitReason
     worker: uuid.UUID
-    held: list[Holding]
+    held: list[HeldJob]
     timed_out: TimedOut | None = None
     since: float = field(default_factory=time.monotonic)
     tries: int = 0
@@ -168,7 +168,7 @@ class DatabaseRepairs:
     def __init__(self) -> None:
         self._connection: BaseDatabaseWrapper | None = None
 
-    def reap(self, held: Sequence[Holding]) -> None:
+    def reap(self, held: Sequence[HeldJob]) -> None:
         """Release the jobs of a crashed process."""
         self._connect()
         lifecycle.reap(
@@ -185,14 +185,14 @@ class DatabaseRepairs:
             ]
         )
 
-    def hand_back(self, held: Sequence[Holding]) -> None:
+    def hand_back(self, held: Sequence[HeldJob]) -> None:
         """Requeue jobs without counting an attempt."""
         self._connect()
         lifecycle.hand_back(
             (job.id, job.delivery) if job.claimed_at is None else (job.id, job.delivery, job.claimed_at) for job in held
         )
 
-    def fail_timed_out(self, held: Holding, timed_out: TimedOut, worker: uuid.UUID) -> None:
+    def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:
         """Record a failed attempt for the job whose hard timeout ended the process."""
         self._connect()
         settled = lifecycle.fail_timed_out(
@@ -214,7 +214,7 @@ class DatabaseRepairs:
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
         """Expire the process's leases on stream entries, so that other workers can take them over."""
         self._connect()
-        leases.lapse(worker, stopped=stopped)
+        leases.expire(worker, stopped=stopped)
 
     def unregister_and_promote(self, worker: uuid.UUID) -> None:
         """
@@ -224,9 +224,9 @@ class DatabaseRepairs:
         leads maintenance, because processes may be crashing faster than a leader is elected.
         """
         self._connect()
-        sql.RESIGN.count(worker=worker)
-        sql.LEAVE.count(worker=worker)  # Its jobs are already requeued, so the row is no longer needed.
-        sweeps.GoOn().sweep()
+        sql.RELEASE_LEADERSHIP.count(worker=worker)
+        sql.DELETE_WORKER.count(worker=worker)  # Its jobs are already requeued, so the row is no longer needed.
+        sweeps.PromotionSweep().sweep()
 
     def rest(self) -> None:
         """Close the connection."""

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import is_refusal
 from django_pgbus.worker.ipc.reports import Reports
-from django_pgbus.worker.supervisor.child_state import Ledger
+from django_pgbus.worker.supervisor.child_state import ChildState
 
 MAX_FAILED_STARTS: Final = 5
 MAX_CAUSE_CHARACTERS: Final = 1000
@@ -51,12 +51,12 @@ class StartFailures:
         self._failed: Counter[str] = Counter()
         self._one_started = False
 
-    def ended(self, name: str, ledger: Ledger, code: int, others: list[Ledger]) -> None:
+    def ended(self, name: str, reported: ChildState, code: int, others: list[ChildState]) -> None:
         """Record that a process exited without being asked to. `others` are the states of the processes still running."""
-        self._one_started |= any(map(_has_started, [ledger, *others]))
-        error = ledger.start_error and StartError(*ledger.start_error)
+        self._one_started |= any(map(_has_started, [reported, *others]))
+        error = reported.start_error and StartError(*reported.start_error)
         is_temporary = error.database_unreachable if error else self._one_started
-        if _has_started(ledger):
+        if _has_started(reported):
             del self._failed[name]
         elif not is_temporary:
             self._failed[name] += 1
@@ -66,5 +66,5 @@ class StartFailures:
                 self._give_up()
 
 
-def _has_started(ledger: Ledger) -> bool:
-    return ledger.phase != "starting" or ledger.leaving is not None or bool(ledger.done or len(ledger))
+def _has_started(reported: ChildState) -> bool:
+    return reported.phase != "starting" or reported.leaving is not None or bool(reported.done or len(reported))

@@ -17,7 +17,7 @@ from typing import Final
 from django_pgbus import signals
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.loops.base import backoff
-from django_pgbus.worker.shutdown import Demands, ShutdownStage, demands
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.child import MAIN, Child
 from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, ExitReason, exit_reason
 from django_pgbus.worker.supervisor.hard_timeouts import HardTimeoutMonitor
@@ -78,7 +78,7 @@ class Supervisor:
         self,
         plan: WorkerPlan,
         *,
-        wishes: Demands | None = None,
+        wishes: ShutdownRequests | None = None,
         repairer: Repairer | None = None,
         main: str = MAIN,
         starts: StartFailures | None = None,
@@ -91,7 +91,7 @@ class Supervisor:
         self.slots = [
             ProcessSlot(f"{plan.name}:{n}" if plan.processes > 1 else plan.name) for n in range(plan.processes)
         ]
-        self._shutdown = wishes or demands()
+        self._shutdown = wishes or shutdown_requests()
         self._repairs = RepairLoop(repairer or DatabaseRepairs(), self._shutdown.poke)
         self._renewer = LeaseRenewer(plan.process)
         self._renew = renew or self._renewer.submit
@@ -213,7 +213,7 @@ class Supervisor:
         """Return the configuration for the next worker process."""
         # Store the subscriptions only once. In a rolling deployment, a replacement process would otherwise overwrite
         # those that newer workers have stored since.
-        self._declared |= any(child.ledger.declared for child in self._children())
+        self._declared |= any(child.reported.declared for child in self._children())
         return dataclasses.replace(self.plan.process, declares=False) if self._declared else self.plan.process
 
     def _enter_stage(self, level: ShutdownStage, now: float) -> None:
@@ -229,7 +229,7 @@ class Supervisor:
     def _handle_exit(self, slot: ProcessSlot, child: Child, code: int, now: float) -> None:
         """Clean up after an exited worker process, have its jobs requeued, and schedule its replacement."""
         child.collect()
-        state = child.ledger
+        state = child.reported
         why = exit_reason(
             code,
             asked=child.asked,
@@ -255,7 +255,7 @@ class Supervisor:
             self._some_failed |= bool(failed)
         delay = self._restart_delay(slot, child, why, now)
         if self._starts is not None and self.level == ShutdownStage.RUN:
-            self._starts.ended(slot.name, state, code, [other.ledger for other in self._children()])
+            self._starts.ended(slot.name, state, code, [other.reported for other in self._children()])
             delay = None if self._starts.failure else delay
         slot.start_at = None if delay is None else now + delay
         signals.process_ended.send_robust(
@@ -275,7 +275,7 @@ class Supervisor:
         if self.level > ShutdownStage.RUN or (burst and why is ExitReason.DONE):
             return None
         lived = now - child.began
-        worked = child.ledger.done > 0 or lived > HEALTHY_AFTER_SECONDS
+        worked = child.reported.done > 0 or lived > HEALTHY_AFTER_SECONDS
         if why is not ExitReason.DIED and (worked or lived > QUICK_EXIT_SECONDS):
             slot.failures = 0
             return 0.0

@@ -27,7 +27,7 @@ class Watchdog:
         self._child = child
         self._lease = lease
         self._asked_at: float | None = None
-        self._demanded = False
+        self._dump_forced = False
         self.stalled = False
 
     def check(self, now: float) -> float | None:
@@ -37,7 +37,7 @@ class Watchdog:
         Return the time of the next check, or None while the process is stalled.
         """
         child = self._child
-        limit = max(self._lease, STARTUP_SECONDS) if child.ledger.phase == "starting" else self._lease
+        limit = max(self._lease, STARTUP_SECONDS) if child.reported.phase == "starting" else self._lease
         elapsed = now - child.reported_at
         if elapsed <= limit:
             if self.stalled:
@@ -46,7 +46,7 @@ class Watchdog:
                     type(self), name=child.name, worker=child.id, pid=child.pid, seconds=elapsed
                 )
             self._asked_at = None
-            self._demanded = False
+            self._dump_forced = False
             return child.reported_at + limit
         if self.stalled:
             return None
@@ -55,8 +55,8 @@ class Watchdog:
             child.ask_for_stacks()
         if now < self._asked_at + STACK_DUMP_SECONDS:
             return self._asked_at + STACK_DUMP_SECONDS
-        if not child.stacks and not self._demanded and child.ledger.states:
-            self._demanded = True
+        if not child.stacks and not self._dump_forced and child.reported.states:
+            self._dump_forced = True
             child.force_stack_dump()
             self._asked_at = now
             return now + STACK_DUMP_SECONDS
@@ -67,7 +67,7 @@ class Watchdog:
             worker=child.id,
             pid=child.pid,
             seconds=elapsed,
-            running=child.ledger.running,
+            running=child.reported.running,
             stacks=child.stacks.decode(errors="replace"),
         )
         return None

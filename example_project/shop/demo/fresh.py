@@ -74,7 +74,7 @@ def empty_shop() -> None:
         batches.delete()
         Semaphore.objects.exclude(key__in=Slot.objects.values("key")).delete()
         StreamLog.objects.filter(name=ledger.name).delete()  # Also deletes the stream's consumer groups.
-        logs.drop_left_behind()  # Drops the deleted stream's entries.
+        logs.drop_orphaned_tables()  # Drops the deleted stream's entries.
         ledger.ensure()
     shutil.rmtree(Path(settings.SHOP_MAIL_FOLDER), ignore_errors=True)
 

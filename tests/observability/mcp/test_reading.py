@@ -107,11 +107,11 @@ def test_it_stands_beside_a_transaction_of_the_caller() -> None:
 
 
 def test_only_a_few_are_answered_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "turns", threading.BoundedSemaphore(1))
+    monkeypatch.setattr(server, "call_slots", threading.BoundedSemaphore(1))
     monkeypatch.setattr(server, "CALL_WAIT_SECONDS", 0.0)
-    assert server.turns.acquire()
+    assert server.call_slots.acquire()
     assert refusal("pgbus_queues") == "Too many concurrent requests. Try again in a moment."
-    server.turns.release()
+    server.call_slots.release()
     ask("pgbus_queues")
 
 

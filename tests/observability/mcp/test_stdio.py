@@ -27,13 +27,13 @@ from tests.admin import rows
 from tests.admin.conftest import Places
 from tests.line import COMMITTED
 from tests.observability.mcp.test_tools import questions
-from tests.processes.harness import MANAGE, PATIENCE, ROOT, described
+from tests.processes.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
 
 pytestmark = [COMMITTED, pytest.mark.processes]
 
 
 def environment(**pgbus: Any) -> dict[str, str]:
-    said = {"database": described(connection.settings_dict, {}), "pgbus": pgbus}
+    said = {"database": subprocess_database_settings(connection.settings_dict, {}), "pgbus": pgbus}
     kept = {name: text for name, text in os.environ.items() if name != "DATABASE_URL"}
     return kept | {
         "DJANGO_SETTINGS_MODULE": "tests.processes.settings",
@@ -60,7 +60,7 @@ def test_every_tool_is_listed_and_answers(places: Places, tmp_path: Path, mode: 
     rows.a_message(**rows.event(event_id="0192b3f4-0000-7000-8000-0123456789ab"))
 
     async def talk() -> dict[str, Any]:
-        with (tmp_path / "stderr").open("w") as errors, anyio.fail_after(PATIENCE):
+        with (tmp_path / "stderr").open("w") as errors, anyio.fail_after(TIMEOUT_SECONDS):
             async with Client(stdio_client(server(), errlog=errors), mode=mode) as client:
                 listed = (await client.list_tools()).tools
                 assert [tool.name for tool in listed] == list(TOOLS)
@@ -101,7 +101,7 @@ def test_only_the_protocol_goes_to_stdout_whatever_is_printed(tmp_path: Path) ->
         process.stdin.write("".join(json.dumps(line) + "\n" for line in lines))
         process.stdin.flush()
         answered = [json.loads(process.stdout.readline()) for _ in range(2)]
-        rest, errors = process.communicate(timeout=PATIENCE)  # closes stdin, and it ends
+        rest, errors = process.communicate(timeout=TIMEOUT_SECONDS)  # closes stdin, and it ends
         assert process.returncode == 0, errors
     assert [answer["id"] for answer in answered] == [1, 2]
     assert answered[1]["result"]["structuredContent"]["code"] == "task; can be imported here"
@@ -135,7 +135,7 @@ def test_what_is_no_question_ends_nothing() -> None:
         process.stdin.flush()
         while (answered := json.loads(process.stdout.readline())).get("id") != 1:
             assert "error" in answered
-        process.communicate(timeout=PATIENCE)
+        process.communicate(timeout=TIMEOUT_SECONDS)
         assert process.returncode == 0
     assert answered["result"]["serverInfo"]["name"] == "django-pgbus"
 

@@ -14,7 +14,7 @@ from django.utils import translation
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.insights import stats as insights
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
-from django_pgbus.observability.mcp.server import _offered, answer
+from django_pgbus.observability.mcp.server import _listing, answer
 from django_pgbus.observability.mcp.tools import TOOLS
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
@@ -50,7 +50,7 @@ def test_every_tool_answers_as_its_schema_says(places: Places) -> None:
 
 def test_every_tool_is_offered_as_one_that_only_reads() -> None:
     for tool in TOOLS.values():
-        offered = _offered(tool)
+        offered = _listing(tool)
         hints = offered.annotations
         assert hints is not None
         assert (hints.read_only_hint, hints.idempotent_hint, hints.destructive_hint) == (True, True, False)

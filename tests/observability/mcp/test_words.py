@@ -14,10 +14,10 @@ from django_pgbus.queues.stats import Count
 def test_times_are_utc_whatever_they_were(settings: Any) -> None:
     there = datetime(2026, 7, 1, 14, 30, tzinfo=timezone(timedelta(hours=2)))
     assert formatting.known_utc(there) == datetime(2026, 7, 1, 12, 30, tzinfo=UTC)
-    assert formatting.told(there) == "2026-07-01 12:30:00 UTC"
+    assert formatting.format_timestamp(there) == "2026-07-01 12:30:00 UTC"
     settings.TIME_ZONE = "Europe/Madrid"
     settings.USE_TZ = False  # what the database gives has no time zone then
-    assert formatting.told(datetime(2026, 7, 1, 14, 30)) == "2026-07-01 12:30:00 UTC"
+    assert formatting.format_timestamp(datetime(2026, 7, 1, 14, 30)) == "2026-07-01 12:30:00 UTC"
     assert formatting.utc(None) is None
 
 
@@ -30,12 +30,12 @@ def test_ages(seconds: float, text: str) -> None:
 
 
 def test_numbers_with_their_noun() -> None:
-    assert formatting.many(1, "job") == "1 job"
-    assert formatting.many(0, "job") == "0 jobs"
-    assert formatting.many(Count(10_000, more=True), "job") == "10,000+ jobs"
-    assert formatting.many(Count(1, more=True), "job") == "1+ jobs"
+    assert formatting.count_with_noun(1, "job") == "1 job"
+    assert formatting.count_with_noun(0, "job") == "0 jobs"
+    assert formatting.count_with_noun(Count(10_000, more=True), "job") == "10,000+ jobs"
+    assert formatting.count_with_noun(Count(1, more=True), "job") == "1+ jobs"
 
 
 def test_a_text_can_be_sent_and_has_an_end() -> None:
-    assert formatting.text_of("a\ud800b").encode() == b"a\\ud800b"
-    assert formatting.text_of("x" * 5_000, 10) == f"{'x' * 10}… (truncated; 5,000 characters in total)"
+    assert formatting.safe_text("a\ud800b").encode() == b"a\\ud800b"
+    assert formatting.safe_text("x" * 5_000, 10) == f"{'x' * 10}… (truncated; 5,000 characters in total)"

@@ -48,11 +48,11 @@ def numbers(deliveries: list[Any]) -> list[int]:
 
 def watch() -> None:
     """Let the stations write."""
-    from django_pgbus.queues.claimer import Line
+    from django_pgbus.queues.claimer import Claimer
     from django_pgbus.worker.loops.fetch import FetchLoop
     from django_pgbus.worker.pools.queue_group import QueueGroup
 
-    hear, read, claim, run = FetchLoop.on_notifications, FetchLoop._read_notifications, Line.claim, QueueGroup._run
+    hear, read, claim, run = FetchLoop.on_notifications, FetchLoop._read_notifications, Claimer.claim, QueueGroup._run
 
     @functools.wraps(hear)
     def heard(self: Any, notes: list[Any]) -> None:
@@ -84,7 +84,7 @@ def watch() -> None:
     for owner, name, replaced in (
         (FetchLoop, "on_notifications", heard),
         (FetchLoop, "_read_notifications", woken),
-        (Line, "claim", claimed),
+        (Claimer, "claim", claimed),
         (QueueGroup, "_run", taken),
     ):
         setattr(owner, name, replaced)

@@ -11,7 +11,7 @@ from typing import Any
 
 from django.db import connection, connections, transaction
 
-from django_pgbus.postgres.own_connection import PIN_PLANS, SETTLED_IN, own_connection, prepare_statements
+from django_pgbus.postgres.own_connection import BASE_SETTINGS, PIN_PLANS, own_connection, prepare_statements
 from django_pgbus.streams import groups, partitions
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
@@ -97,7 +97,7 @@ def claims(entries: int) -> dict[str, float]:
     own = own_connection("benchmark")
     own.connect()
     try:
-        SETTLED_IN.hold()
+        BASE_SETTINGS.hold()
         prepare_statements(own)
         PIN_PLANS.hold()
         ASYNC_COMMIT.hold()
@@ -136,7 +136,7 @@ def _claims(entries: int) -> dict[str, float]:
             (row,) = groups.probe([group.id], system)
             claimed = row.claimed
             fence.prove(row.xmin, (row.pending_head, row.pending_xid))
-            leases.may_pass(group, fence)
+            leases.may_pass_gaps(group, fence)
             continue
         claimed = claim.claimed
         found += len(claim.range.rows)

@@ -15,4 +15,4 @@ class SoakConfig(AppConfig):
         """Keep the minutes of run counts as long as finished jobs: two hours would be longer than the soak."""
         from django_pgbus.insights import sweeps
 
-        sweeps.MINUTES_FOR = f"{os.environ['SOAK_RETENTION']} seconds"  # type: ignore[misc]
+        sweeps.MINUTE_RETENTION = f"{os.environ['SOAK_RETENTION']} seconds"  # type: ignore[misc]

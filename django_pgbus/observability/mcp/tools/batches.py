@@ -9,7 +9,7 @@ from typing import Annotated
 from pydantic import Field
 
 from django_pgbus.batches import stats
-from django_pgbus.batches.stats import BatchStats, Opened, Places
+from django_pgbus.batches.stats import BatchStats, BatchSummary, Places
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
@@ -53,7 +53,7 @@ def pgbus_batches(
     if id is not None:
         return _one(inputs.known_id(id, "batch id"))
     found = stats.newest(inputs.before_of(before), limit + 1)
-    standing = stats.standing(one.id for one in found[:limit])
+    standing = stats.progress_by_id(one.id for one in found[:limit])
     return Batches(
         batches=[_batch(one, standing[one.id], None) for one in found[:limit] if one.id in standing],
         next=found[limit - 1].id if len(found) > limit else None,
@@ -62,13 +62,13 @@ def pgbus_batches(
 
 def _one(id: int) -> Batches:
     found = [one for one in stats.newest(min(id + 1, 2**63 - 1), 1) if one.id == id]
-    standing = stats.standing([id])
+    standing = stats.progress_by_id([id])
     if not found or id not in standing:
         raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
-    return Batches(batches=[_batch(found[0], standing[id], stats.places(id))], next=None)
+    return Batches(batches=[_batch(found[0], standing[id], stats.member_counts(id))], next=None)
 
 
-def _batch(opened: Opened, standing: BatchStats, places: Places | None) -> BatchInfo:
+def _batch(opened: BatchSummary, standing: BatchStats, places: Places | None) -> BatchInfo:
     return BatchInfo(
         id=opened.id,
         description=formatting.name(opened.description),

@@ -11,7 +11,7 @@ from uuid import UUID
 from pydantic import Field
 
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.stats import Copy, Counts
@@ -124,7 +124,7 @@ def pgbus_events(
     limit: inputs.Limit = 50,
 ) -> Events:
     """List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler."""
-    situation = job_status.situation()
+    situation = job_status.read_snapshot()
     unrouted = claim_stats.unrouted(text, MAX_TOPICS)
     return Events(
         counts=stats.counts(),
@@ -165,7 +165,7 @@ def pgbus_event(
         event_id=event,
         topic=formatting.name(copies[0].topic or ""),
         published_at=formatting.known_utc(copies[0].enqueued_at),
-        copies=_copies(copies, job_status.situation()),
+        copies=_copies(copies, job_status.read_snapshot()),
         claims=[
             ClaimInfo(
                 handler=formatting.name(one.handler),
@@ -198,7 +198,7 @@ def _payload(copies: Sequence[Copy], *, show_payload: bool) -> str:
     return payloads.MASK if job is None else payloads.published(job.payload, tuple(sorted(hidden)))
 
 
-def _copies(copies: Sequence[Copy], situation: Situation) -> list[EventCopy]:
+def _copies(copies: Sequence[Copy], situation: SystemSnapshot) -> list[EventCopy]:
     return [_copy(copy, situation) for copy in copies]
 
 
@@ -217,7 +217,7 @@ class _Row:
     attempts: int
 
 
-def _copy(copy: Copy, situation: Situation) -> EventCopy:
+def _copy(copy: Copy, situation: SystemSnapshot) -> EventCopy:
     """Convert the job that delivers an event to one handler to its MCP response."""
     row = _Row(
         state=copy.state,

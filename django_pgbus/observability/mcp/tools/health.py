@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from django_pgbus.diagnostics.health import Status, verdict
+from django_pgbus.diagnostics.health import Status, health_report
 from django_pgbus.observability.mcp import formatting
 from django_pgbus.queues.stats import Count
 from django_pgbus.worker.stats import Health as WorkerHealth
@@ -42,11 +42,11 @@ def pgbus_health() -> HealthInfo:
     STALLED means that work is waiting and no worker can be expected to do it. DEGRADED means that work is being done,
     but something needs an operator's attention.
     """
-    found = verdict()
+    found = health_report()
     totals, workers = found.totals, found.workers
     return HealthInfo(
         status=found.status,
-        reasons=[formatting.text_of(reason) for reason in found.reasons],
+        reasons=[formatting.safe_text(reason) for reason in found.reasons],
         checked_at=datetime.now(UTC),
         queues=None if found.queues is None else len(found.queues),
         ready=totals.ready if totals else None,

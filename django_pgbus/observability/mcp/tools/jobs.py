@@ -10,7 +10,7 @@ from uuid import UUID
 from pydantic import Field
 
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
@@ -131,7 +131,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
     """Describe one job in any state: its status, timestamps, attempts, errors and payload (redacted by default)."""
     job = found(id)
     code = payloads.code_of(job)
-    situation = job_status.situation()
+    situation = job_status.read_snapshot()
     status = describe_status(job, situation)
     carried = payloads.of_job(job, code, show_payload=payloads.may_show(include_payload))
     bound = constraints.readable(job.constraints)
@@ -180,22 +180,22 @@ def found(given: Any) -> stats.JobDetails:
     return key_names.masked_jobs([job])[0]
 
 
-def worker_name(job: Any, situation: Situation) -> str:
+def worker_name(job: Any, situation: SystemSnapshot) -> str:
     """Return the name of the worker that runs or ran a job, or the worker's id if its row has been deleted."""
     return formatting.name(situation.name_of(job.worker)) if job.worker and job.state != "ready" else ""
 
 
 def _listed(page: Page) -> Jobs:
-    situation = job_status.situation()
+    situation = job_status.read_snapshot()
     return Jobs(jobs=[_one(job, situation) for job in key_names.masked_jobs(page.jobs)], next=page.next)
 
 
-def _masked_or_stored(job: stats.Job) -> str:
+def _masked_or_stored(job: stats.ListedJob) -> str:
     name = constraints.readable(job.constraints).name_of(job.key)
     return name if payloads.MASK in name else job.key
 
 
-def _one(job: stats.Job, situation: Situation) -> JobSummary:
+def _one(job: stats.ListedJob, situation: SystemSnapshot) -> JobSummary:
     """Convert a job to its entry in the job list of an MCP response."""
     status = describe_status(job, situation)
     return JobSummary(

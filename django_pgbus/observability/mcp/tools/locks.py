@@ -20,7 +20,7 @@ from django_pgbus.uniqueness import stats as uniqueness_stats
 from django_pgbus.uniqueness.stats import LockStats
 
 Key = Annotated[inputs.Text, Field(description="Only this key, in its original or its stored form. Empty for all.")]
-PLACES = {
+HOLDER_STATES = {
     "line": "in line",
     "running": "running",
     "delayed": "delayed",
@@ -131,7 +131,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     """
     totals = concurrency_stats.totals()
     if key := secret_keys.resolve(key):
-        wanted = concurrency_stats.described(sorted({key, stored(key)}))
+        wanted = concurrency_stats.describe_keys(sorted({key, stored(key)}))
         found = [one for one in wanted if one.slots or one.parked]
     else:
         found = concurrency_stats.busiest(limit)
@@ -154,7 +154,7 @@ def lock_of(lock: LockStats, waiting: Count) -> Lock:
         queue=formatting.name(lock.queue),
         holder=lock.message,
         holder_kind="batch" if lock.of_batch else "job",
-        holder_is=PLACES.get(lock.place, lock.place),
+        holder_is=HOLDER_STATES.get(lock.place, lock.place),
         held_since=formatting.known_utc(lock.created_at),
         held_seconds=round(lock.held_for, 3),
         waiting=waiting,
@@ -187,5 +187,5 @@ def locked_by(key: KeyStats) -> str:
     if (session := key.backend) is None:
         return ""
     application = f" ({formatting.name(session.application)})" if session.application else ""
-    since = f" since {formatting.told(session.since)}" if session.since else ""
+    since = f" since {formatting.format_timestamp(session.since)}" if session.since else ""
     return f"database session {session.pid}{application}{since}"

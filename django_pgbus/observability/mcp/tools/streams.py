@@ -9,13 +9,13 @@ from typing import Annotated, Final
 from pydantic import Field
 
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability.mcp import formatting, group_status, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
-from django_pgbus.streams.states import Failed, GroupState, LeaseState, StreamState
+from django_pgbus.streams.states import FailedEntrySummary, GroupState, LeaseState, StreamState
 from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 
 MAX_ITEMS: Final = 20  # leases, and failed entries, returned for one stream
@@ -136,11 +136,11 @@ def pgbus_streams(
     text: Annotated[
         inputs.Text, Field(description="Only streams whose name contains this string. Empty for all.")
     ] = "",
-    limit: Annotated[int, Field(ge=1, le=stats.MOST_STREAMS, description="The maximum number of results.")] = 20,
+    limit: Annotated[int, Field(ge=1, le=stats.MAX_STREAMS, description="The maximum number of results.")] = 20,
 ) -> Streams:
     """List streams with their head position, size and age, and for each consumer group its lag and what blocks it."""
-    found = stats.overview(min(limit + 1, stats.MOST_STREAMS), text)
-    situation = job_status.situation()
+    found = stats.overview(min(limit + 1, stats.MAX_STREAMS), text)
+    situation = job_status.read_snapshot()
     return Streams(streams=[_stream(stream, situation) for stream in found[:limit]], more=len(found) > limit)
 
 
@@ -153,7 +153,7 @@ def pgbus_stream(
     stream = stats.named(name)
     if stream is None:
         raise Refused("There is no stream with this name. Use pgbus_streams to list the streams.")
-    situation = job_status.situation()
+    situation = job_status.read_snapshot()
     names = {group.id: group for group in stream.groups}
     show_payload = payloads.may_show(include_payload)
     return StreamDetails(
@@ -172,7 +172,7 @@ def pgbus_stream(
     )
 
 
-def _stream(stream: StreamState, situation: Situation) -> StreamInfo:
+def _stream(stream: StreamState, situation: SystemSnapshot) -> StreamInfo:
     return StreamInfo(
         name=formatting.name(stream.name),
         head=stream.head,
@@ -187,7 +187,7 @@ def _stream(stream: StreamState, situation: Situation) -> StreamInfo:
     )
 
 
-def _group(stream: StreamState, group: GroupState, situation: Situation) -> GroupInfo:
+def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> GroupInfo:
     """Convert the state of a consumer group to its MCP response."""
     followed = group_status.is_followed(stream, group, situation)
     return GroupInfo(
@@ -210,7 +210,7 @@ def _group(stream: StreamState, group: GroupState, situation: Situation) -> Grou
     )
 
 
-def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situation) -> RangeInfo:
+def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: SystemSnapshot) -> RangeInfo:
     return RangeInfo(
         group=formatting.name(groups[lease.group].name),
         low=lease.low,
@@ -222,7 +222,9 @@ def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: Situatio
     )
 
 
-def _failed(stream: StreamState, failed: Failed, group: GroupState, *, show_payload: bool) -> FailedEntryInfo:
+def _failed(
+    stream: StreamState, failed: FailedEntrySummary, group: GroupState, *, show_payload: bool
+) -> FailedEntryInfo:
     """Convert a failed stream entry to its MCP response. Its payload and traceback are redacted unless `show_payload`."""
     payload, traceback = payloads.REDACTED, payloads.REDACTED if failed.traceback else ""
     consumer, carried = consumer_of(stream.name, group.name, group.handler), None

@@ -12,7 +12,7 @@ from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Runs, Window
 from django_pgbus.observability.mcp import formatting, inputs
 
-Of = Literal["tasks", "queues"]
+Grouping = Literal["tasks", "queues"]
 Order = Literal["run_seconds", "slowest", "failures", "number"]
 
 
@@ -72,7 +72,7 @@ class Throughput:
 
 def pgbus_throughput(
     window: Annotated[Literal["1h", "24h", "7d"], Field(description="The time window, ending now.")] = "1h",
-    of: Annotated[Of, Field(description="Whether to group the rows by task or by queue.")] = "tasks",
+    of: Annotated[Grouping, Field(description="Whether to group the rows by task or by queue.")] = "tasks",
     order: Annotated[
         Order, Field(description="Sort tasks by total run time, 95th percentile run time, failures or number of runs.")
     ] = "run_seconds",

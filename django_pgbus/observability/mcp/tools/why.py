@@ -9,7 +9,7 @@ from typing import Final
 
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Situation
+from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability.mcp import actions as mcp_actions
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.actions import SuggestedAction
@@ -64,7 +64,7 @@ class JobFacts:
 
     job: JobDetails
     code: JobCode
-    now: Situation
+    now: SystemSnapshot
     bound: Constraints
     ahead: Count | None
     lock: Lock | None
@@ -96,7 +96,7 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
         state=job.state,
         standing=describe_status(job, context.now).state,
         waits=job.state in WAITING_STATES,
-        answer=[formatting.text_of(text) for text in _answer(context) if text],
+        answer=[formatting.safe_text(text) for text in _answer(context) if text],
         ahead=context.ahead,
         due_at=formatting.utc(job.due_at),
         due_in_seconds=formatting.rounded(due_in),
@@ -136,7 +136,7 @@ def _load_context(job: JobDetails) -> JobFacts:
     return JobFacts(
         job=job,
         code=payloads.code_of(job),
-        now=job_status.situation(),
+        now=job_status.read_snapshot(),
         bound=bound,
         ahead=ahead,
         lock=None if lock is None else lock_of(lock, waiting_for.get(lock.key, Count(0))),
@@ -181,10 +181,12 @@ def _answer(context: JobFacts) -> Iterator[str]:
 def _ready(context: JobFacts) -> Iterator[str]:
     job, ahead = context.job, context.ahead
     if job.since is not None:
-        yield f"The job has been ready for {_elapsed(job.since, job)}, since {formatting.told(job.since)}."
+        yield f"The job has been ready for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
     if ahead is not None:
         yield (
-            f"Its queue has {formatting.many(ahead, 'job')} ahead of it." if ahead else "The job is next in its queue."
+            f"Its queue has {formatting.count_with_noun(ahead, 'job')} ahead of it."
+            if ahead
+            else "The job is next in its queue."
         )
     yield _paused_by(context)
     yield _attempt(context)
@@ -193,12 +195,13 @@ def _ready(context: JobFacts) -> Iterator[str]:
 def _running(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.started_at is not None:
-        yield f"A worker claimed the job {_elapsed(job.started_at, job)} ago, at {formatting.told(job.started_at)}."
+        claimed_at = formatting.format_timestamp(job.started_at)
+        yield f"A worker claimed the job {_elapsed(job.started_at, job)} ago, at {claimed_at}."
     if job.leased_until is not None:
         lapsed = job.leased_until < job.now
         yield (
             f"Its lease {'expired' if lapsed else 'expires, unless it is renewed,'} at "
-            f"{formatting.told(job.leased_until)}."
+            f"{formatting.format_timestamp(job.leased_until)}."
         )
     yield _attempt(context)
 
@@ -212,14 +215,14 @@ def _delayed(context: JobFacts) -> Iterator[str]:
 def _parked(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.since is not None:
-        yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.told(job.since)}."
+        yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
     yield _due(job)
     if job.waits_for == "key":
         yield from _behind_lock(context)
     else:
         yield from _behind_limit(context)
     if context.ahead:
-        yield f"This key has {formatting.many(context.ahead, 'parked job')} ahead of it."
+        yield f"This key has {formatting.count_with_noun(context.ahead, 'parked job')} ahead of it."
     yield _paused_by(context)
     yield _attempt(context)
 
@@ -243,9 +246,9 @@ def _behind_limit(context: JobFacts) -> Iterator[str]:
         most = "an unknown number" if limit.limit is None else str(limit.limit)
         yield f"The key {limit.key} has {limit.value} of {most} slots in use: {', '.join(_holders(limit))}."
     if limit.silent:
-        since = f" since {formatting.told(limit.silent_since)}" if limit.silent_since else ""
+        since = f" since {formatting.format_timestamp(limit.silent_since)}" if limit.silent_since else ""
         yield (
-            f"No heartbeat{since} from {formatting.many(limit.silent, 'slot holder')}. The slot is freed "
+            f"No heartbeat{since} from {formatting.count_with_noun(limit.silent, 'slot holder')}. The slot is freed "
             "automatically after the timeout set for the limit, or immediately with the Release action."
         )
     if context.held_by:
@@ -262,10 +265,10 @@ def _holders(limit: LimitedKey) -> Iterator[str]:
 def _dead(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.ended_at is not None:
-        after = formatting.many(job.attempts, "attempt")
+        after = formatting.count_with_noun(job.attempts, "attempt")
         yield (
             f"The job became a dead letter {_elapsed(job.ended_at, job)} ago, "
-            f"at {formatting.told(job.ended_at)}, after {after}."
+            f"at {formatting.format_timestamp(job.ended_at)}, after {after}."
         )
     errors = payloads.of_job(job, context.code, show_payload=False).attempts
     if errors and errors[0].exception:
@@ -281,7 +284,7 @@ def _dead(context: JobFacts) -> Iterator[str]:
 def _ended(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.ended_at is not None:
-        yield f"The job ended {_elapsed(job.ended_at, job)} ago, at {formatting.told(job.ended_at)}."
+        yield f"The job ended {_elapsed(job.ended_at, job)} ago, at {formatting.format_timestamp(job.ended_at)}."
 
 
 def _due(job: JobDetails) -> str:
@@ -289,7 +292,7 @@ def _due(job: JobDetails) -> str:
         return ""
     left = (job.due_at - job.now).total_seconds()
     when = f"is due in {formatting.age(left)}" if left > 0 else f"became due {formatting.age(-left)} ago"
-    return f"The job {when}, at {formatting.told(job.due_at)}."
+    return f"The job {when}, at {formatting.format_timestamp(job.due_at)}."
 
 
 def _attempt(context: JobFacts) -> str:
@@ -313,7 +316,7 @@ def _paused_by(context: JobFacts) -> str:
     if pause is None:
         return ""
     by = f" by {formatting.name(pause.by)}" if pause.by else ""
-    return f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.told(pause.at)}."
+    return f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.format_timestamp(pause.at)}."
 
 
 def _key(context: JobFacts) -> str:
