@@ -125,6 +125,8 @@ def plant() -> list[str]:
                 cursor.execute(f"UPDATE {table} SET {column} = %s::{kind} WHERE {column} IS NOT NULL", [document])
             else:
                 which = "AND id %% 2 = 0" if column in HALF and table != "pgbus_processed_events" else ""
+                if (table, column) == ("pgbus_schedules", "error"):
+                    which = "AND error <> ''"  # Otherwise every schedule would be failing.
                 cursor.execute(
                     f"UPDATE {table} SET {column} = left(%s || {column}, %s) WHERE {column} IS NOT NULL {which}",
                     [EVIL, longest or 10_000],

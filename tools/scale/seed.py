@@ -267,7 +267,8 @@ OF_A_LOG: Final = (
     """,
 )
 
-# The first schedule is active and was created at run time. The others cover every state and source.
+# The first schedule is active and was created at run time. The others cover every state and source. The count
+# is a multiple of 7, so that the newest schedule is of the same kind at every size.
 SCHEDULES: Final = """
     INSERT INTO pgbus_schedules (name, task, payload, cron, every, timezone, declared_by, paused_at, removed_at, error,
                                  error_at, next_slot, due_at, last_slot, last_job_id, skips)
@@ -280,7 +281,7 @@ SCHEDULES: Final = """
            due, due, now() - interval '1 hour', (SELECT min(id) FROM pgbus_archive) + n,
            jsonb_build_array(jsonb_build_object('first', now() - interval '3 hours', 'last', now() - interval '2 hours',
                                                 'count', 2, 'reason', 'missed'))
-    FROM generate_series(1, greatest(%(rows)s::int / 100, 7)) AS n,
+    FROM generate_series(1, 7 * greatest(%(rows)s::int / 700, 1)) AS n,
          LATERAL (SELECT now() + CASE WHEN n %% 7 = 3 THEN -1 ELSE 1 END * interval '1 hour') AS slot (due)
     ORDER BY n
 """
