@@ -20,7 +20,7 @@ class BatchInfo:
     """
     One batch and the counts of its member jobs. `key` is the uniqueness key that the batch holds until it finishes.
 
-    `places` counts the unfinished jobs by state. It is set only if the batch was requested by id.
+    `places` counts the unfinished jobs by state. `places` is set only if the batch was requested by id.
     """
 
     id: int

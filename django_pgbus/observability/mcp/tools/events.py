@@ -90,7 +90,7 @@ class UnroutedTopicInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Events:
-    """Event jobs (`copies`, one per event and handler) and their counts, subscriptions, and topics without a handler."""
+    """Event jobs (`copies`, one per event and handler) and job counts, subscriptions, and topics without a handler."""
 
     counts: Counts
     copies: list[EventCopy]
@@ -100,7 +100,7 @@ class Events:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventInfo:
-    """One event: its job for each handler (`copies`), their idempotency claims, and its payload (redacted by default)."""
+    """One event: its job for each handler (`copies`), its idempotency claims, and its payload (redacted by default)."""
 
     event_id: UUID
     topic: str

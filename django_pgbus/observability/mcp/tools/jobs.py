@@ -32,7 +32,8 @@ class JobSummary:
     One job in a list. `standing` is a short status, and `reason` explains it.
 
     `since` is when the job entered its current state. `exception` is the class of its last recorded error. `key` is the
-    key that a parked job waits for. `event_id` and `topic` are set if the job delivers an event to a handler.
+    key that a parked job waits for (a uniqueness or concurrency key). `event_id` and `topic` are set if the job delivers
+    an event to a handler.
     """
 
     id: int
@@ -74,7 +75,7 @@ class JobInfo:
     `payload` is a JSON string with a task's arguments, or an event's payload and headers. `payload`, `result` and the
     tracebacks are redacted unless the caller asked for them and the server allows it; `redaction` explains why.
     `max_attempts` is null if this process cannot import `task`. `in_line_since` is when the job entered its queue. The
-    keys and `limit` are those that the job was enqueued with.
+    uniqueness and concurrency keys and `limit` are those that the job was enqueued with.
     """
 
     id: int

@@ -37,7 +37,7 @@ class Lock:
 
     `stored_key` is the form stored in the database, which may be a hash. If the key contains a sensitive argument,
     `stored_key` is an opaque reference that you can pass as the `key` argument. `holder` is the id of a job or a batch,
-    depending on `holder_kind`, and `holder_is` is its state. `waiting` counts the jobs that are parked for the key.
+    depending on `holder_kind`, and `holder_is` is its state. `waiting` counts the jobs that wait for the key.
     """
 
     key: str
@@ -76,7 +76,7 @@ class HolderInfo:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LimitedKey:
     """
-    One key with a concurrency limit. `value` of its `limit` slots are held. `limit` is null if it is no longer stored.
+    One key with a concurrency limit. `value` counts its held slots. `limit` is null if it is no longer stored.
 
     `beating` counts the slot holders that are running, `waiting` those that are queued or delayed, and `silent` those
     whose worker is unresponsive. `parked` counts the jobs that wait for a slot; `not_due` of them are not due yet.
@@ -103,7 +103,7 @@ class LimitedKey:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Concurrency:
-    """Totals for all concurrency keys, and the busiest keys, ordered by parked jobs and then by slots held."""
+    """Totals for all concurrency keys, and the busiest keys, ordered by waiting jobs and then by slots held."""
 
     parked_total: Count
     oldest_parked_seconds: float | None

@@ -17,7 +17,7 @@ from django_pgbus.tasks.lookup import task_at
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SkippedSlots:
-    """Consecutive skipped slots. `count` is null if there were too many to count. `job_id` is the job that blocked them."""
+    """Consecutive skipped runs. `count` is null if there were too many to count. `job_id` is the job that blocked them."""
 
     first: datetime
     last: datetime
@@ -76,7 +76,7 @@ def pgbus_schedules(
     include_payload: inputs.IncludePayload = False,  # noqa: FBT002
 ) -> Schedules:
     """
-    List the schedules of recurring tasks with their timing, next slot, last job, recently skipped slots and error.
+    List the schedules of recurring tasks with their timing, next due time, last job, recently skipped runs and error.
 
     A failing schedule could not enqueue its job. A removed one is no longer in the code of any running worker. For the
     outcome of the last job, pass `last_job_id` to pgbus_job.

@@ -83,7 +83,7 @@ def pgbus_throughput(
     """
     Report the runs of the last hour, day or week: their number, failures, run times and wait times.
 
-    Results are given per task or queue, and as a time series. Workers write their counts every few seconds, so the most
+    Results are given per task or queue, and as a time series. Workers write run counts every few seconds, so the most
     recent runs may be missing.
     """
     span = Window(window)

@@ -33,9 +33,9 @@ class WhyAnswer:
     """
     An explanation of a job's state. `answer` is a list of sentences, and the other fields are the facts behind them.
 
-    `ahead` counts the jobs that go first: ready jobs in the same queue, or parked jobs with the same key.
+    `ahead` counts the jobs that go first: ready jobs in the same queue, or jobs waiting for the same key.
     `next_attempt` is the number of the current or upcoming attempt. `waits_for_key` and `waits_for_limit` describe the
-    uniqueness key or concurrency limit that a parked job waits for. `holds` lists the keys that this job holds.
+    uniqueness key or concurrency limit that a parked job waits for. `holds` lists the lock keys that this job holds.
     `may_press` lists actions that an operator can take in the admin.
     """
 
