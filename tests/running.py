@@ -12,7 +12,7 @@ from django.db import connections
 
 from django_pgbus.worker.config import ProcessPlan, parse_queues
 from django_pgbus.worker.process import WorkerProcess
-from django_pgbus.worker.shutdown import Level, ShutdownRequests
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 
 
 def a_plan(queues: str = "*", threads: int = 4, **options: Any) -> ProcessPlan:
@@ -38,7 +38,7 @@ class ThreadedWorker:
         finally:
             connections.close_all()
 
-    def stop(self, level: Level = Level.DRAIN, timeout: float = 30) -> int | None:
+    def stop(self, level: ShutdownStage = ShutdownStage.DRAIN, timeout: float = 30) -> int | None:
         """Request a shutdown and return the worker's exit code."""
         self.asked.ask(level)
         return self.join(timeout)

@@ -46,7 +46,7 @@ from django_pgbus.worker.loops.scheduler import Scheduler
 from django_pgbus.worker.loops.streams import StreamLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
-from django_pgbus.worker.shutdown import Level, ShutdownRequests, shutdown_requests
+from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
 
 RECYCLE_CHECK_SECONDS: Final = 1.0
@@ -62,7 +62,7 @@ def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, rep
     shutdown = shutdown_requests()
     if reports is not None:
         shutdown.install(supervised=True)
-    watch_supervisor(lambda: shutdown.ask(Level.DRAIN))
+    watch_supervisor(lambda: shutdown.ask(ShutdownStage.DRAIN))
     handlers.autodiscover()
     schedules.autodiscover()
     schedules.registry.in_use_by_worker = True
@@ -191,7 +191,7 @@ class WorkerProcess:
             level = self._shutdown.wait(BURST_CHECK_SECONDS if self._plan.burst else RECYCLE_CHECK_SECONDS)
             if self._stuck is not None:
                 return HARD_TIMEOUT
-            if level > Level.RUN:
+            if level > ShutdownStage.RUN:
                 return DONE
             if self._plan.burst and self._nothing_left():
                 return SOME_FAILED if self._completer.failed + self._stream_loop.failed else DONE
@@ -237,12 +237,12 @@ class WorkerProcess:
         if code == RECYCLE:
             # The process is being replaced because it reached its job, memory or age limit, so wait for its jobs without a
             # time limit. Otherwise a long job could be interrupted by every replacement and never finish.
-            while self._busy() and self._shutdown.level == Level.RUN and self._stuck is None:
+            while self._busy() and self._shutdown.level == ShutdownStage.RUN and self._stuck is None:
                 self._shutdown.wait(0.2)
             code = code if self._stuck is None else HARD_TIMEOUT
         grace_ends = time.monotonic() + (0.0 if code == HARD_TIMEOUT else self._plan.grace)
         drained_by = time.monotonic() + DRAIN_TIMEOUT_SECONDS
-        while time.monotonic() < grace_ends and self._shutdown.level < Level.NOW:
+        while time.monotonic() < grace_ends and self._shutdown.level < ShutdownStage.NOW:
             # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
             drained = self._fetch_loop.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not drained and time.monotonic() < drained_by

@@ -163,7 +163,7 @@ class RepairLoop(Loop):
 
 
 class DatabaseRepairs:
-    """Implements `Repairer` with `tasks/lifecycle.py`. It is connected only while it has work to do."""
+    """Implements `Repairer` with `tasks.lifecycle`. It is connected only while it has work to do."""
 
     def __init__(self) -> None:
         self._connection: BaseDatabaseWrapper | None = None
