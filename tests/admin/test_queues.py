@@ -117,7 +117,7 @@ def test_a_queue_that_nobody_knows_is_not_paused(admin_client: Client) -> None:
 def test_a_name_that_was_written_by_hand_is_no_error(admin_client: Client) -> None:
     rows.a_message(queue="a;b")
     response = switch(admin_client, "pause", "a;b")
-    assert "contains ';'" in str(next(iter(response.context["messages"])))
+    assert "must not contain ';'" in str(next(iter(response.context["messages"])))
     assert not LogEntry.objects.exists()
 
 

@@ -158,12 +158,12 @@ def test_a_pattern_that_is_none(pattern, sentence):
 @pytest.mark.parametrize(
     ("given", "sentence"),
     [
-        ({"queue_name": ""}, "is empty"),
-        ({"queue_name": "@"}, "is empty"),
-        ({"queue_name": "a*"}, r"contains '\*'"),
-        ({"queue_name": "a,b"}, "contains ','"),
-        ({"queue_name": None}, "is a text, not a NoneType"),
-        ({"queue_name": "x" * 200}, "longer than 200"),
+        ({"queue_name": ""}, "must not be empty"),
+        ({"queue_name": "@"}, "must not be empty"),
+        ({"queue_name": "a*"}, r"must not contain '\*'"),
+        ({"queue_name": "a,b"}, "must not contain ','"),
+        ({"queue_name": None}, "must be a string, got NoneType"),
+        ({"queue_name": "x" * 200}, "at most 200 characters, got 201"),
         ({"queue_name": "a\x00"}, "control character"),
         ({"priority": 101}, "priority must be an integer from -100 to 100, got 101"),
         ({"priority": "1"}, "priority must be"),

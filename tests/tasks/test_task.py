@@ -179,7 +179,7 @@ def test_options_are_given_by_name():
         ({"sensitive": ("tokn",)}, "which is not a parameter of function(). Did you mean 'token'?"),
         ({"sensitive": (1,)}, "sensitive must contain argument names"),
         ({"sensitive": 1}, "sensitive must be a tuple of argument names"),
-        ({"queue_name": "a,b"}, "contains ','"),
+        ({"queue_name": "a,b"}, "must not contain ','"),
         ({"priority": 101}, "priority must be a whole number between -100 and 100"),
         ({"takes_context": True}, "first argument of 'context'"),
     ],
