@@ -51,8 +51,8 @@ PAUSE: Final = QueueAction(
     label=_("Pause"),
     question=_("Pause queue %(queue)s?"),
     warning=_(
-        "Workers will stop claiming jobs from this queue within a second. Running jobs will finish. All other"
-        " jobs will wait until the queue is resumed."
+        "Workers will stop taking jobs from this queue within a second. Running jobs will finish. All other "
+        "jobs will wait until the queue is resumed."
     ),
     button=_("Pause queue"),
     done=_("Queue %(queue)s is paused."),
@@ -62,7 +62,7 @@ RESUME: Final = QueueAction(
     name="resume",
     label=_("Resume"),
     question=_("Resume queue %(queue)s?"),
-    warning=_("Workers will start claiming jobs from this queue again immediately."),
+    warning=_("Workers will start taking jobs from this queue again immediately."),
     button=_("Resume queue"),
     done=_("Queue %(queue)s was resumed."),
     log=_("Resumed."),

@@ -18,7 +18,7 @@ from django_pgbus.worker.stats import Health, WorkerStats
 
 HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
-    Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and claiming no new ones")),
+    Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and taking no new ones")),
     Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
     Health.SILENT: ("lost", _("unresponsive"), _("since %(time)s; other workers will rerun its jobs")),
 }

@@ -105,7 +105,7 @@ DISCARD_REQUESTED: Final = _(
     "it counts as succeeded."
 )
 RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
-PAUSED: Final = _("Queue %(queue)s is paused. Workers will not claim its jobs until it is resumed.")
+PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until it is resumed.")
 NO_WORKER: Final = _("No worker is running.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
 RERUN_IN_ISOLATION: Final = _(
@@ -116,14 +116,16 @@ SCHEDULED: Final = _("The job is scheduled for a later time.")
 RETRY: Final = _("The last attempt failed. The job will be retried when it is due.")
 SNOOZED: Final = _("The job asked to run later. Snoozing does not count as an attempt.")
 OWNED: Final = _(
-    "An earlier delivery of this event may still be running the handler. The job waits until that delivery's "
-    "lease expires, which does not count as an attempt."
+    "The handler may still be running for an earlier delivery of this event. The job waits until that "
+    "delivery's lease expires, which does not count as an attempt."
 )
 OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
 DUE: Final = _("The job is due and will be moved to its queue shortly.")
 
 PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
-PARKED_UNTIL_DUE: Final = _("The job is parked until it is due. It will then request the slot or key that it needs.")
+PARKED_UNTIL_DUE: Final = _(
+    "The job is parked until it is due. It will then request the concurrency slot or uniqueness key that it needs."
+)
 PARKED_FOR_SLOT: Final = _(
     "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
     "priority, oldest first."
@@ -142,7 +144,7 @@ DELAY_LABELS: Final = {
     "scheduled": _("scheduled"),
     "retry": _("retrying"),
     "snoozed": _("snoozed"),
-    "owned": _("owned"),
+    "owned": _("waiting for an earlier delivery"),
 }
 
 FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {

@@ -10,7 +10,7 @@ SHOP = "shop."
 PATH = f"{SHOP}tasks."
 HANDLERS = f"{SHOP}handlers."
 
-# The steps that each task can trigger when it succeeds.
+# The steps (jobs, event handlers and stream consumers) that each task can trigger when it succeeds.
 NEXT = {
     "tasks.import_order": ("tasks.write_order",),
     "tasks.write_order": (

@@ -2,7 +2,8 @@
 Measure how many concurrency-limited jobs ran at the same time.
 
 Each job records its start and end time by the database's clock, inside its transaction if it has one. A run that was
-killed or superseded is not recorded, because the time at which it lost its slot is unknown.
+killed, or whose job was given to another worker, is not recorded, because the time at which it lost its concurrency
+slot is unknown.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ from shop.models import SalesDay
 
 @task(queue_name="mail")
 def mail_daily_sales() -> dict[str, Any]:
-    """Mail the sales of the day before the slot, so that a late or retried job still reports the right day."""
+    """Mail the sales of the day before the scheduled time, so that a late or retried job reports the right day."""
     day = (current_slot() or timezone.localtime()).date() - timedelta(days=1)
     sales = SalesDay.objects.filter(day=day).first()
     if sales is None:

@@ -57,7 +57,7 @@ def _find_header(path: Path, lines: Iterator[tuple[int, str]], columns: Sequence
                 continue
             if repeated := [name for name in columns if header.count(name) > 1]:
                 raise HeaderError(f"{path}, line {number}: the column {repeated[0]} appears twice. Remove one.")
-            # A delimiter at the end of the header is no column: a value under it means that the row has shifted.
+            # A delimiter at the end of the header does not add a column. A value there means that the row has shifted.
             while not header[-1]:
                 header.pop()
             return delimiter, header

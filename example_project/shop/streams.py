@@ -47,7 +47,7 @@ def amounts(entries: Iterable[Entry]) -> list[tuple[str, Decimal]]:
 
 
 def total_lag(groups: Iterable[str]) -> int:
-    """Return the combined lag of these groups. A group that has not started lags by the whole stream."""
+    """Return how many entries these consumer groups are behind in total. An unstarted group is behind by all."""
     return sum(_lag(group) for group in groups)
 
 

@@ -71,7 +71,7 @@ def test_each_says_why_it_waits(admin_client: Client) -> None:
         rows.a_message().pk: ("ready", "The job is waiting for the next free worker."),
         rows.a_message(queue="paused").pk: ("queue paused", "Queue paused is paused"),
         rows.a_message(queue="unserved").pk: ("no worker", "No running worker serves queue unserved."),
-        rows.a_message(task=rows.GONE).pk: ("task not found", "Its code cannot be imported"),
+        rows.a_message(task=rows.GONE).pk: ("task not found", "The job's code cannot be imported"),
         rows.a_running(worker.id).pk: ("running", "The job is running on worker shop-1."),
         rows.a_delayed(due_at=due).pk: ("scheduled", "Waits until "),
         rows.a_delayed(due_at=due, reason="retry", attempts=2, errors=[rows.error()]).pk: (
@@ -81,9 +81,9 @@ def test_each_says_why_it_waits(admin_client: Client) -> None:
         rows.a_delayed(due_at=due, reason="snoozed").pk: ("snoozed", "The job asked to run later"),
         rows.a_delayed(due_at=rows.now() - SECOND, task=rows.GONE).pk: (
             "task not found",
-            "Its code cannot be imported",
+            "The job's code cannot be imported",
         ),
-        rows.a_parked("printer").pk: ("waiting for a slot", "Parked for a slot of the key"),
+        rows.a_parked("printer").pk: ("waiting for a slot", "Waiting for a concurrency slot of the key"),
         rows.a_parked("order-17", waits_for="key").pk: ("waiting for its key", "Waiting for the uniqueness key"),
         rows.a_parked("printer", due_at=due).pk: ("not due yet", "The job is parked until it is due"),
         rows.a_dead_letter().pk: ("dead", "no attempts left, after 5 attempts"),
@@ -187,8 +187,11 @@ def test_a_key_finds_who_holds_it_and_who_waits(admin_client: Client) -> None:
     rows.a_beating_slot(holder.pk)
     listed = by_id(admin_client, q="printer")
     assert set(listed) == {holder.pk, *parked}
-    assert listed[holder.pk]["holds"] == "Holds a slot of this key."
-    assert notes(admin_client, q="printer") == ["1 job holds a slot of this key.", "2 jobs are parked for this key."]
+    assert listed[holder.pk]["holds"] == "Holds a concurrency slot of this key."
+    assert notes(admin_client, q="printer") == [
+        "1 job holds a concurrency slot of this key.",
+        "2 jobs are parked, waiting for this key.",
+    ]
 
 
 def test_a_uniqueness_key_finds_its_holder(admin_client: Client) -> None:
@@ -287,7 +290,7 @@ def test_each_decision_acts_on_those_it_fits_and_says_how_many_it_did_not(places
     entries = LogEntry.objects.filter(action_flag=CHANGE).order_by("pk").select_related("content_type")
     assert [(entry.content_type.model, entry.object_id, entry.get_change_message()) for entry in entries[:3]] == [
         ("delayed", str(places.delayed.pk), "Run now."),
-        ("message", str(places.running.pk), "Handed back while it ran."),
+        ("message", str(places.running.pk), "Taken from its worker while running, and requeued."),
         ("deadletter", str(places.dead.pk), "Redriven."),
     ]
     assert len(entries) == 8
@@ -399,10 +402,10 @@ def test_the_page_of_a_job_tells_what_it_holds_and_who_is_in_its_way(places: Pla
         return [(str(row["what"]), row["key"], row["holder"]) for row in response.context["pgbus_held"]]
 
     waits = rows.a_parked("order-17", waits_for="key", semaphore=None)
-    assert held(places.ready) == [("Slot 1", "printer", "")]
+    assert held(places.ready) == [("Concurrency slot 1", "printer", "")]
     assert held(places.delayed) == [("Uniqueness key", "order-17", "")]
     assert held(waits) == [("Uniqueness key", "order-17", str(places.delayed.pk))]
-    assert held(places.parked) == [("Slot 1", "printer", str(places.ready.pk))]
+    assert held(places.parked) == [("Concurrency slot 1", "printer", str(places.ready.pk))]
     assert held(places.dead) == []
 
 

@@ -230,7 +230,7 @@ def test_failed_members_that_are_not_there_any_more_are_told_of(admin_client: Cl
     text = page(admin_client, batch)
     assert "3 of 9 members failed." in text
     assert "2 failed members are no longer dead letters because they were redriven, discarded or removed." in text
-    assert "A redriven job is not counted again." in text
+    assert "A redriven job is not counted in this batch again." in text
     rows.a_dead_letter(batch_id=batch.pk)
     assert "1 failed member is no longer a dead letter because it was redriven" in page(admin_client, batch)
     rows.a_dead_letter(batch_id=batch.pk)
@@ -518,7 +518,7 @@ def test_the_key_of_a_batch_that_is_nowhere_says_so(admin_client: Client) -> Non
     for batch in (rows.a_finished_batch(), None):
         rows.a_lock(batch.pk if batch else 4711, f"key {batch}", strategy="until_finished", queue="")
     for row in unique_rows(admin_client).values():
-        assert str(row["place"]) == "missing: its key will be released within a minute"
+        assert str(row["place"]) == "no longer exists: its uniqueness key will be released within a minute"
         assert row["holder"].startswith("batch ")
 
 

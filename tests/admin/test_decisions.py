@@ -85,7 +85,7 @@ def test_discard_marks_what_runs(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.running, "discard")
     assert Message.objects.get(pk=places.running.pk).discard_requested
     assert told(response) == ["1 job is running. Its worker will be asked to stop it at the next heartbeat."]
-    assert logged() == [("message", str(places.running.pk), "Discard requested while it ran.")]
+    assert logged() == [("message", str(places.running.pk), "Discard requested while the job was running.")]
     assert "discarding" in response.content.decode()
 
 
@@ -293,7 +293,7 @@ def test_run_now_lets_a_parked_job_ask_for_its_slot(admin_client: Client) -> Non
     later, now = rows.a_parked(due_at=rows.now() + timedelta(hours=1)), rows.a_parked()
     response = select(admin_client, "blockedexecution", "run_now", [later, now], post="yes")
     assert told(response) == [
-        "1 job is now due. It will run when its slot or key is free.",
+        "1 job is now due. It will run when its concurrency slot or uniqueness key is free.",
         "1 job was not scheduled for later and was left unchanged.",
     ]
     assert BlockedExecution.objects.get(pk=later.pk).due_at is None
@@ -309,7 +309,7 @@ def test_hand_back_takes_a_running_job_from_its_worker(places: Places, admin_cli
     job = Message.objects.get(pk=places.running.pk)
     assert (job.leased_until, job.delivery, job.attempts) == (None, 2, 0)
     assert told(response) == ["1 job was taken from its worker and requeued."]
-    assert logged() == [("message", str(job.pk), "Handed back while it ran.")]
+    assert logged() == [("message", str(job.pk), "Taken from its worker while running, and requeued.")]
 
 
 def test_a_run_that_began_after_the_person_looked_is_not_handed_back(places: Places, admin_client: Client) -> None:
@@ -318,7 +318,7 @@ def test_a_run_that_began_after_the_person_looked_is_not_handed_back(places: Pla
     Message.objects.filter(pk=places.running.pk).update(claimed_at=rows.now() + timedelta(seconds=1), delivery=2)
     response = admin_client.post(path, data, follow=True)
     assert Message.objects.get(pk=places.running.pk).leased_until is not None
-    assert "claimed again" in told(response)[0]
+    assert "picked up by a worker again" in told(response)[0]
     assert logged() == []
 
 

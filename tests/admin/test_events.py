@@ -105,13 +105,13 @@ def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
         rows.a_message(**rows.event(queue="@nobody")).pk: "no worker",
         rows.a_delayed(due_at=soon, **rows.event()).pk: "scheduled",
         rows.a_delayed(due_at=soon, reason="retry", attempts=2, **rows.event()).pk: "retrying",
-        rows.a_delayed(due_at=soon, reason="owned", **rows.event()).pk: "owned",
+        rows.a_delayed(due_at=soon, reason="owned", **rows.event()).pk: "waiting for an earlier delivery",
         rows.a_delayed(due_at=rows.now() - timedelta(seconds=1), **rows.event()).pk: "due",
     }
     pending = shown(admin_client)["pending"]["rows"]
     assert {int(row["job"]): str(row["standing"].state) for row in pending} == waits
     told = text(admin_client)
-    assert "An earlier delivery of this event may still be running the handler." in told
+    assert "The handler may still be running for an earlier delivery of this event." in told
     assert "No running worker serves queue @nobody." in told
     assert "attempt 3 of 4, due" in told
 
@@ -185,9 +185,9 @@ def test_processed_and_dead_stand_with_the_newest_event_first(admin_client: Clie
 @pytest.mark.parametrize(
     ("note", "why"),
     [
-        ("completed", "Another delivery of this event had already been handled."),
+        ("completed", "The handler had already handled this event in another job."),
         ("cached", "according to the worker"),
-        ("owned", "Another copy of this event was being handled."),
+        ("owned", "The handler was handling this event in another job."),
         ("of another version", "of another version"),
     ],
 )
@@ -203,7 +203,7 @@ def test_what_is_owned_is_found_among_the_delayed(admin_client: Client) -> None:
     job = rows.a_delayed(reason="owned", **rows.event())
     rows.a_delayed()
     assert found(admin_client, "delayed", reason="owned") == [job.pk]
-    assert states(admin_client, "delayed", reason="owned") == {job.pk: "owned"}
+    assert states(admin_client, "delayed", reason="owned") == {job.pk: "waiting for an earlier delivery"}
     assert "does not count as an attempt" in page(admin_client, job)
 
 
@@ -227,7 +227,7 @@ def test_a_copy_leads_to_its_event_and_to_the_other_copies(which: str, admin_cli
     job = made[which]
     shown_page = page(admin_client, job)
     assert reverse(PAGE, query={"q": job.event_id}) in shown_page
-    assert "Other copies of this event" in shown_page
+    assert "Other jobs for this event" in shown_page
     for name, other in made.items():
         address = reverse(f"admin:pgbus_{other._meta.model_name}_change", args=[other.pk])
         assert (f'<th scope="row"><a href="{address}">' in shown_page) == (name != which)
@@ -321,7 +321,9 @@ def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None
     ]
     assert [(str(row["reason"]), row["number"]) for row in context["skipped"]] == [("being handled", "1")]
     assert [(row["topic"], row["handled"]) for row in context["unhandled"]["rows"]] == [("nobody.hears", False)]
-    assert "Another copy of this event was being handled." in page(admin_client, Archived.objects.get(pk=second.id))
+    assert "The handler was handling this event in another job." in page(
+        admin_client, Archived.objects.get(pk=second.id)
+    )
     succeed(running)
     (claim,) = shown(admin_client)["claims"]["rows"]
     assert claim["state"].startswith("completed ")
@@ -333,8 +335,8 @@ def test_a_redelivered_copy_is_owned_until_the_lease_of_its_claim_ends(admin_cli
     assert lifecycle.hand_back([(running.id, running.delivery)], even_running=True) == [running.id]
     assert eventful.pick_up(*eventful.claim_events()).waiting
     (row,) = shown(admin_client)["pending"]["rows"]
-    assert (row["job"], str(row["standing"].state)) == (str(running.id), "owned")
-    assert states(admin_client, "delayed") == {running.id: "owned"}
+    assert (row["job"], str(row["standing"].state)) == (str(running.id), "waiting for an earlier delivery")
+    assert states(admin_client, "delayed") == {running.id: "waiting for an earlier delivery"}
 
 
 # --- subscriptions ------------------------------------------------------------------------------------
@@ -491,9 +493,9 @@ def test_half_an_event_is_shown_as_one_wherever_it_is(lacking: str, admin_client
 
 
 def test_whether_it_counts_once_is_said(admin_client: Client) -> None:
-    assert "at most one run of this handler is recorded" not in page(admin_client, rows.a_message(**rows.event()))
+    assert "duplicates are skipped" not in page(admin_client, rows.a_message(**rows.event()))
     once = rows.a_message(**rows.event(constraints='{"idempotent": true}'))
-    assert "at most one run of this handler is recorded" in page(admin_client, once)
+    assert "duplicates are skipped" in page(admin_client, once)
 
 
 # --- decisions ----------------------------------------------------------------------------------------

@@ -53,7 +53,7 @@ def test_the_numbers_of_all_together(admin_client: Client) -> None:
     found = {plain(card["label"]): card for card in shown(admin_client)["cards"]}
     assert (found["runs"]["number"], found["runs"]["note"]) == ("120", "2 per minute")
     assert plain(found["failed"]["number"]) == "16.7%"
-    assert found["failed"]["note"] == "15 with a retry, 5 permanently"
+    assert found["failed"]["note"] == "15 to be retried, 5 permanently"
     assert plain(found["run time, p95"]["number"]).endswith(" ms")
     assert plain(found["wait, p95"]["note"]).startswith("p50 ")
     assert found["snoozed"]["number"] == "20"

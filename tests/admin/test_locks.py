@@ -135,7 +135,7 @@ def test_who_waits_for_a_uniqueness_key_is_counted_apart(admin_client: Client) -
     assert (row["job"], row["strategy"], row["waiting"]) == (first, "while executing", "1")
     assert [job.pk for job in admin_client.get(row["waiting_url"]).context["cl"].result_list] == [second]
     (card, *_) = shown(admin_client)["limited"]["cards"]
-    assert (card["number"], card["note"]) == ("0", "and 1 for a uniqueness key")
+    assert (card["number"], card["note"]) == ("0", "and 1 waiting for a uniqueness key")
     assert limited(admin_client) == {}
 
 
@@ -165,7 +165,7 @@ def test_whoever_keeps_others_from_being_let_in_is_named(admin_client: Client) -
 def test_without_any_key_the_page_says_so(admin_client: Client) -> None:
     text = admin_client.get(reverse(PAGE)).content.decode()
     assert "No uniqueness key is held." in text
-    assert "No slot is held and no job is parked." in text
+    assert "No concurrency slot is held and no job is parked." in text
 
 
 @pytest.mark.extended
@@ -231,7 +231,7 @@ def test_a_post_that_never_saw_the_sterner_text_leaves_the_running(admin_client:
     first = enqueue(one, "a")
     run()
     response = admin_client.post(address("release", key="a"), {"post": "yes"}, follow=True)
-    assert told(response) == ["1 running job was not covered by your confirmation and keeps its slot."]
+    assert told(response) == ["1 running job was not listed when you confirmed and keeps its slot."]
     assert slots() == {first: 1}
     assert logged() == []
 
@@ -243,7 +243,7 @@ def test_what_began_to_run_since_the_plain_text_keeps_its_slot(admin_client: Cli
     assert claim_and_pick_up(limit=1).taken[0].id == first
     assert told(answer(admin_client, url, asked)) == [
         "1 slot was released.",
-        "1 running job was not covered by your confirmation and keeps its slot.",
+        "1 running job was not listed when you confirmed and keeps its slot.",
     ]
     assert first in slots()
     assert state(second) == "ready"
@@ -258,7 +258,7 @@ def test_another_run_than_the_one_confirmed_keeps_its_slot(admin_client: Client)
     succeed(old)
     assert run().id == second
     assert told(answer(admin_client, url, asked)) == [
-        "1 running job was not covered by your confirmation and keeps its slot."
+        "1 running job was not listed when you confirmed and keeps its slot."
     ]
     assert slots() == {second: 1}
 
@@ -404,7 +404,7 @@ def test_a_run_that_began_after_the_page_was_shown_keeps_its_slot(admin_client: 
     succeed(shown)
     assert run().id == second
     response = admin_client.post(url, {"post": "yes", **hidden}, follow=True)
-    assert told(response) == ["1 running job was not covered by your confirmation and keeps its slot."]
+    assert told(response) == ["1 running job was not listed when you confirmed and keeps its slot."]
     assert list(slots()) == [second]
     assert state(first) == "succeeded"
 

@@ -130,7 +130,7 @@ def test_in_what_a_refused_redrive_tells(evil: dict[str, Any], admin_client: Cli
     letter = rows.a_dead_letter(constraints=rows.constraints(unique=EVIL))
     path = reverse("admin:pgbus_deadletter_redrive", args=[letter.pk])
     response = admin_client.post(path, {"post": "yes"}, follow=True)
-    assert "holds its key" in response.content.decode()
+    assert "holds its uniqueness key" in response.content.decode()
     assert "<script>alert(1)" not in response.content.decode()
 
 

@@ -308,7 +308,7 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
     assert found["1 dead letter in a stream needs attention."] == listed("streamlog")
     unknown = f"{rows.GONE} has waiting jobs, but cannot be imported on this server."
     assert found[unknown] == listed("message", f"?q={rows.GONE}")
-    assert found["A transaction has been open for 14 min 3 s in process 4711 (shop-web, shop, idle)."] == (
+    assert found["A transaction has been open for 14 min 3 s in database process 4711 (shop-web, shop, idle)."] == (
         "#pgbus-database"
     )
     assert (

@@ -92,7 +92,10 @@ def test_its_page_shows_what_constrains_it(admin_client: Client) -> None:
         '<code class="pgbus-key">order-17</code> <span class="pgbus-quiet">'
         "at most one job with this key, from enqueueing until it has run</span>" in text
     )
-    assert "at most 3 at once; a running job is presumed dead after 15 min 0 s without a heartbeat" in text
+    assert (
+        "at most 3 jobs with this key run at once; a running job is presumed dead after 15 min 0 s without a heartbeat"
+        in text
+    )
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "printer"}) in text
     assert "Constraints" not in page(admin_client, rows.a_message())
     assert "order-17" in page(admin_client, rows.a_message(constraints=bound))
@@ -133,11 +136,11 @@ def test_a_job_that_is_parked_is_found_from_the_other_pages(places: Places, admi
     pk = places.parked.pk
     response = admin_client.get(reverse("admin:pgbus_message_change", args=[pk]), follow=True)
     assert response.redirect_chain[-1][0] == reverse(f"admin:pgbus_{MODEL}_change", args=[pk])
-    assert told(response) == [f"Job {pk} is parked."]
+    assert told(response) == [f"Job {pk} is parked, waiting for a concurrency slot or a uniqueness key."]
     text = admin_client.get(
         reverse("admin:pgbus_message_changelist", query={"q": pk, "state": "ready"})
     ).content.decode()
-    assert f"Job {pk} is parked." in text
+    assert f"Job {pk} is parked, waiting for a concurrency slot or a uniqueness key." in text
 
 
 def test_the_index_counts_the_parked_and_leads_to_them(places: Places, admin_client: Client) -> None:
@@ -161,7 +164,7 @@ def test_a_redrive_that_is_refused_says_why(admin_client: Client) -> None:
     response = select(admin_client, "deadletter", "redrive", letters, post="yes")
     assert told(response) == [
         "2 dead letters were redriven.",
-        f"Dead letter {held} was not redriven: {holder} holds its key a.",
+        f"Dead letter {held} was not redriven: {holder} holds its uniqueness key a.",
     ]
     assert (state(held), Message.objects.filter(pk=free).count()) == ("dead", 1)
 
@@ -173,7 +176,7 @@ def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client
     enqueue(one_or_error, "a")
     response = decide(admin_client, DeadLetter.objects.get(), "redrive")
     assert told(response) == [
-        f"Dead letter {first} was not redriven: its key a has reached the limit of 1 running or waiting job."
+        f"Dead letter {first} was not redriven: its concurrency key a has reached the limit of 1 running or waiting job."
     ]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_deadletter_change", args=[first])
     assert LogEntry.objects.count() == 0
@@ -186,7 +189,10 @@ def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Cl
     letters = [rows.a_dead_letter(constraints=bound) for _ in range(13)]
     said = told(select(admin_client, "deadletter", "redrive", letters, post="yes"))
     assert len(said) == 11
-    assert said[-1] == "3 more dead letters were not redriven because of a held key or a concurrency limit."
+    assert (
+        said[-1]
+        == "3 more dead letters were not redriven because of a uniqueness key that is in use or a concurrency limit."
+    )
 
 
 def test_a_holder_whose_worker_fell_silent_does_not_beat(admin_client: Client) -> None:

@@ -192,7 +192,7 @@ def test_an_open_range_is_told_with_its_worker() -> None:
     lease.until = rows.now() - timedelta(seconds=5)
     lease.save()
     assert str(standing(stream).state) == "worker unresponsive"
-    assert "The next available worker will reclaim them" in held(stream)
+    assert "The next available worker will handle them again" in held(stream)
 
 
 def test_a_failed_entry_is_told_with_its_time() -> None:
@@ -241,7 +241,7 @@ def test_a_hole_is_told_with_the_oldest_transaction() -> None:
         assert hole.writer.application == "shop-import"
         assert hole.writer.database == connection.settings_dict["NAME"]
         assert str(standing(stream).state) == "waiting for a transaction"
-        assert "Position 3 is not committed yet." in held(stream)
+        assert "The entry at position 3 is not committed yet." in held(stream)
         assert "(shop-import), open for" in held(stream)
     (hole,) = only(stream).holds
     assert isinstance(hole, HeldByGap)
@@ -259,7 +259,10 @@ def test_a_hole_that_is_proven_is_passed_by_the_next_claim() -> None:
     (hole,) = only(stream).holds
     assert isinstance(hole, HeldByGap)
     assert hole.proven
-    assert held(stream) == "Position 3 was rolled back. The next claim will skip it."
+    assert (
+        held(stream) == "Position 3 has no entry because the transaction that appended it was rolled back. "
+        "Workers will skip this position."
+    )
     assert str(standing(stream).state) == "behind"
 
 
@@ -288,7 +291,7 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
     [
         ({"fence": 99}, HaltReason.FENCE, "a different rule"),
         ({"epoch": "7000000000000000000/16384"}, HaltReason.EPOCH, "belongs to a different log"),
-        ({"claimed": 99}, HaltReason.HEAD, "past the end of the stream"),
+        ({"claimed": 99}, HaltReason.HEAD, "past the stream"),
     ],
 )
 def test_a_group_that_refuses_says_why_and_what_to_do(
@@ -396,7 +399,7 @@ def test_the_index_warns_of_what_needs_a_person(admin_client: Client, login: Log
     a_group(stream, "mail", claimed=11)
     a_group(stream, "totals", claimed=10)
     said = text(admin_client, index)
-    assert "A consumer group is halted because its cursor does not match the stream: ledger/mail." in said
+    assert "A consumer group is halted because its saved position does not match the stream: ledger/mail." in said
     assert "Paused consumer group: ledger/audit." in said
     assert "1 dead letter in a stream needs attention." in said
     assert "ledger/" not in text(login("view_queuestate"), index)
@@ -429,14 +432,14 @@ def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None
     assert (audit["importable"], audit["badges"]) == (False, ["ordered by key"])
     assert [(row["id"], str(row["state"])) for row in context["failed"]["rows"]] == [
         (str(dead.pk), "dead letter"),
-        (str(waits.pk), "waiting for its key"),
+        (str(waits.pk), "waiting for an earlier entry with the same key"),
         (str(failed.pk), "retrying"),
     ]
     assert "BrokenRow: line 1043" in context["failed"]["rows"][0]["error"]
     (lease,) = context["leases"]["rows"]
     assert (lease["range"], lease["worker"], lease["reclaims"]) == ("after 20 up to 30", "shop-7", "2")
     cards = {str(card["label"]): card["number"] for card in context["cards"]}
-    assert (cards["head"], cards["retrying"], cards["dead letter"]) == ("30", "2", "1")
+    assert (cards["newest position"], cards["retrying"], cards["dead letter"]) == ("30", "2", "1")
     for row in context["failed"]["rows"]:
         assert admin_client.get(row["url"]).status_code == 200
     assert [row["id"] for row in shown(admin_client, stream, group="audit")["failed"]["rows"]] == [str(waits.pk)]
@@ -557,7 +560,7 @@ def test_a_rewind_asks_where_to_and_then_names_how_many(admin_client: Client) ->
     a_lease(group, 45, 50)
     asked = ask(admin_client, decision("rewind", stream, group="totals"))
     assert "hidden" not in asked.context
-    assert "claimed entries up to position 50" in text(admin_client, decision("rewind", stream, group="totals"))
+    assert "read entries up to position 50" in text(admin_client, decision("rewind", stream, group="totals"))
     path = decision("rewind", stream, group="totals", to="position", position=20)
     asked = ask(admin_client, path)
     assert asked.context["title"] == "Handle 20 entries of stream ledger again with group totals?"
@@ -614,7 +617,7 @@ def test_a_rewind_that_somebody_else_has_overtaken_changes_nothing(admin_client:
     path = decision("rewind", stream, group="totals", to="position", position=5)
     groups.rewind("ledger", "totals", 2)
     response = admin_client.post(path, {"post": "yes", "after": "5"}, follow=True)
-    assert told(response) == ["Nothing was changed: the group has not claimed that far."]
+    assert told(response) == ["Nothing was changed: the group has not reached that position."]
     assert Cursor.objects.get().claimed == 2
 
 

@@ -65,9 +65,9 @@ def missing_members_notice(found: BatchStats, places: Places) -> str:
         return ""
     text = ngettext(
         "%(number)s failed member is no longer a dead letter because it was redriven, discarded or removed. A "
-        "redriven job is not counted again.",
-        "%(number)s failed members are no longer dead letters because they were redriven, discarded or removed. A "
-        "redriven job is not counted again.",
+        "redriven job is not counted in this batch again.",
+        "%(number)s failed members are no longer dead letters because they were redriven, discarded or removed."
+        " A redriven job is not counted in this batch again.",
         number,
     )
     return text % {"number": formatting.number(number)}

@@ -27,9 +27,9 @@ from django_pgbus.tasks.redaction.payload_keys import masked, secrets_in
 TRACE_HEADERS: Final = frozenset({CORRELATION, CAUSE})
 
 SKIP_REASONS: Final[dict[str, Text]] = {
-    "completed": _("Another delivery of this event had already been handled."),
-    "cached": _("Another delivery of this event had already been handled, according to the worker's cache."),
-    "owned": _("Another copy of this event was being handled."),
+    "completed": _("The handler had already handled this event in another job."),
+    "cached": _("The handler had already handled this event in another job, according to the worker's cache."),
+    "owned": _("The handler was handling this event in another job."),
 }
 
 

@@ -76,7 +76,8 @@ def limited_to(stored: str | None) -> SafeString | str:
     if (limit := _constraints(stored).limit) is None:
         return ""
     description = gettext(
-        "at most %(number)s at once; a running job is presumed dead after %(age)s without a heartbeat"
+        "at most %(number)s jobs with this key run at once; a running job is presumed dead after %(age)s "
+        "without a heartbeat"
     )
     return _key_html(limit.name or limit.key, description % {"number": number(limit.to), "age": age(limit.duration)})
 

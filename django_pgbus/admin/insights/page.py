@@ -122,7 +122,7 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
     yield {
         "label": _("failed"),
         "number": formatting.percent(runs.failure_rate) if runs.number else formatting.EMPTY_VALUE,
-        "note": gettext("%(failed)s with a retry, %(dead)s permanently")
+        "note": gettext("%(failed)s to be retried, %(dead)s permanently")
         % {"failed": formatting.number(runs.failed), "dead": formatting.number(runs.dead)},
     }
     quantiles = gettext("p50 %(half)s, p99 %(most)s")

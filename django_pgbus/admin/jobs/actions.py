@@ -37,8 +37,8 @@ def _ready_message(number: int) -> str:
 
 def _parked_message(number: int) -> str:
     text = ngettext(
-        "%(number)s job is now due. It will run when its slot or key is free.",
-        "%(number)s jobs are now due. Each will run when its slot or key is free.",
+        "%(number)s job is now due. It will run when its concurrency slot or uniqueness key is free.",
+        "%(number)s jobs are now due. Each will run when its concurrency slot or uniqueness key is free.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -79,7 +79,7 @@ RUN_NOW: Final = JobAction(
 def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     returned = frozenset(lifecycle.hand_back_running(ids, seen))
     return [
-        ActionOutcome(returned, gettext("Handed back while it ran."), _requeued_message),
+        ActionOutcome(returned, gettext("Taken from its worker while running, and requeued."), _requeued_message),
         ActionOutcome(frozenset(ids) - returned, "", _not_running_message, messages.WARNING),
     ]
 
@@ -95,8 +95,10 @@ def _requeued_message(number: int) -> str:
 
 def _not_running_message(number: int) -> str:
     text = ngettext(
-        "%(number)s job was left unchanged: it was not running, had been claimed again, or is being discarded.",
-        "%(number)s jobs were left unchanged: they were not running, had been claimed again, or are being discarded.",
+        "%(number)s job was left unchanged: it was not running, had been picked up by a worker again, or is "
+        "being discarded.",
+        "%(number)s jobs were left unchanged: they were not running, had been picked up by a worker again, or "
+        "are being discarded.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -137,7 +139,10 @@ def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     return [
         ActionOutcome(outcome.settled, gettext("Discarded."), _discarded_message),
         ActionOutcome(
-            outcome.marked, gettext("Discard requested while it ran."), _discard_requested_message, messages.INFO
+            outcome.marked,
+            gettext("Discard requested while the job was running."),
+            _discard_requested_message,
+            messages.INFO,
         ),
         ActionOutcome(outcome.gone, "", _already_ended_message, messages.WARNING),
     ]

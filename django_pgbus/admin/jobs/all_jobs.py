@@ -211,7 +211,9 @@ class AllJobsAdmin(BaseJobAdmin):
         if key.slots:
             text_values = {"number": _capped_count(number := len(key.slots))}
             text = ngettext(
-                "%(number)s job holds a slot of this key.", "%(number)s jobs hold a slot of this key.", number
+                "%(number)s job holds a concurrency slot of this key.",
+                "%(number)s jobs hold a concurrency slot of this key.",
+                number,
             )
             yield {"text": text % text_values, "url": locks}
         if key.locks:
@@ -222,7 +224,9 @@ class AllJobsAdmin(BaseJobAdmin):
         if key.parked:
             text_values = {"number": _capped_count(number := len(key.parked))}
             text = ngettext(
-                "%(number)s job is parked for this key.", "%(number)s jobs are parked for this key.", number
+                "%(number)s job is parked, waiting for this key.",
+                "%(number)s jobs are parked, waiting for this key.",
+                number,
             )
             yield {"text": text % text_values, "url": locks}
 
@@ -378,7 +382,7 @@ def _topic(job: ListedJob) -> Text:
 
 def _holds(job: ListedJob, key: KeyUsers) -> str:
     if job.id in key.slots:
-        return gettext("Holds a slot of this key.")
+        return gettext("Holds a concurrency slot of this key.")
     return gettext("Holds this uniqueness key.") if job.id in key.locks else ""
 
 

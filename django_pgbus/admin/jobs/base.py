@@ -52,7 +52,7 @@ TABLES: Final[dict[str, type[Model]]] = {
 MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
     Message: _("Job %(id)s is ready or running."),
     Delayed: _("Job %(id)s is delayed."),
-    BlockedExecution: _("Job %(id)s is parked."),
+    BlockedExecution: _("Job %(id)s is parked, waiting for a concurrency slot or a uniqueness key."),
     Archived: _("Job %(id)s is finished."),
     DeadLetter: _("Job %(id)s is a dead letter."),
 }

@@ -63,17 +63,17 @@ def _rejection_outcomes(refused: Mapping[int, AdmissionResult]) -> Iterator[Acti
 def _rejection_message(id: int, refused: AdmissionResult) -> str:
     match refused:
         case KeyConflict(key=key, holder=None):
-            text = gettext("Dead letter %(id)s was not redriven: other jobs held its key %(key)s.")
+            text = gettext("Dead letter %(id)s was not redriven: other jobs held its uniqueness key %(key)s.")
             return text % {"id": id, "key": formatting.printable(key[:MAX_KEY_CHARACTERS])}
         case KeyConflict(key=key, holder=holder):
-            text = gettext("Dead letter %(id)s was not redriven: %(holder)s holds its key %(key)s.")
+            text = gettext("Dead letter %(id)s was not redriven: %(holder)s holds its uniqueness key %(key)s.")
             return text % {"id": id, "holder": holder, "key": formatting.printable(key[:MAX_KEY_CHARACTERS])}
         case LimitReached(key=key, to=to):
             text = ngettext(
-                "Dead letter %(id)s was not redriven: its key %(key)s has reached the limit of %(to)s running or "
-                "waiting job.",
-                "Dead letter %(id)s was not redriven: its key %(key)s has reached the limit of %(to)s running or "
-                "waiting jobs.",
+                "Dead letter %(id)s was not redriven: its concurrency key %(key)s has reached the limit of %(to)s "
+                "running or waiting job.",
+                "Dead letter %(id)s was not redriven: its concurrency key %(key)s has reached the limit of %(to)s "
+                "running or waiting jobs.",
                 to,
             )
             return text % {"id": id, "to": formatting.number(to), "key": formatting.printable(key[:MAX_KEY_CHARACTERS])}
@@ -82,8 +82,10 @@ def _rejection_message(id: int, refused: AdmissionResult) -> str:
 
 def _more_rejections_message(number: int) -> str:
     text = ngettext(
-        "%(number)s more dead letter was not redriven because of a held key or a concurrency limit.",
-        "%(number)s more dead letters were not redriven because of a held key or a concurrency limit.",
+        "%(number)s more dead letter was not redriven because of a uniqueness key that is in use or a "
+        "concurrency limit.",
+        "%(number)s more dead letters were not redriven because of a uniqueness key that is in use or a "
+        "concurrency limit.",
         number,
     )
     return text % {"number": formatting.number(number)}
@@ -145,8 +147,8 @@ REDRIVE: Final = JobAction(
         "A redriven job is requeued with the same ID, and its attempt count is reset. Effects of earlier "
         "attempts outside the database are not undone. A job remains a dead letter if another job holds its "
         "uniqueness key, or if its concurrency limit is reached and does not allow waiting. Otherwise a job "
-        "without a free slot is parked. A batch that has already counted the job as failed does not count it "
-        "again and is not reopened."
+        "waits (is parked) until a concurrency slot is free. A batch that has already counted the job as failed"
+        " does not count it again and is not reopened."
     ),
     carry_out=_redrive,
 )

@@ -168,7 +168,7 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("idempotent"))
     def counts_once(self, obj: Any) -> str:
         """Explain that the handler is idempotent. This field is shown only for such handlers."""
-        return gettext("yes: at most one run of this handler is recorded as handling this event")
+        return gettext("yes: once this handler has handled the event, duplicates are skipped")
 
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:

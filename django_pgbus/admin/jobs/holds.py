@@ -45,7 +45,7 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
     mine = slots.filter(key=job.key).order_by("ordinal") if waits else slots.filter(message_id=job.pk)
     found = list(mine[: MAX_LISTED_LOCKS + 1])
     for slot in found[:MAX_LISTED_LOCKS]:
-        text = gettext("Slot %(number)s") % {"number": formatting.number(slot.ordinal)}
+        text = gettext("Concurrency slot %(number)s") % {"number": formatting.number(slot.ordinal)}
         yield {
             "what": text,
             "key": formatting.printable(payloads.key_display_name(slot.key, job.constraints)),

@@ -52,11 +52,13 @@ def why(job: ListedJob, status: DisplayStatus, code: Any) -> str:
         return (
             gettext("Waiting for the uniqueness key")
             if job.waits_for == "key"
-            else gettext("Parked for a slot of the key")
+            else gettext("Waiting for a concurrency slot of the key")
         )
     if status.reason is job_status.TASK_NOT_FOUND:
         # The task cannot be imported. The list gives a short reason, and the detail page has the full text.
-        return gettext("Its code cannot be imported. It may have been renamed or removed, or is not deployed here yet.")
+        return gettext(
+            "The job's code cannot be imported. It may have been renamed or removed, or is not deployed here yet."
+        )
     return str(status.reason)
 
 

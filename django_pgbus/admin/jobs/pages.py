@@ -77,7 +77,7 @@ class MessageAdmin(AllJobsAdmin):
     def suspicion(self, obj: Any) -> str:
         """Return whether the job is a suspect: one that was running when its worker process died."""
         return (
-            gettext("yes: a process exited while running this job, so it runs in isolation")
+            gettext("yes: a worker process exited while running this job, so it runs in isolation")
             if obj.suspect
             else gettext("no")
         )

@@ -113,7 +113,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
         yield TimelineStep(
             at=job.due_at,
             text=_("Due"),
-            detail=gettext("the job then tries to acquire its slot or key"),
+            detail=gettext("the job then tries to acquire its concurrency slot or uniqueness key"),
             kind="waiting",
         )
 

@@ -43,7 +43,7 @@ class Release(ObjectAction):
     name = "release"
     permissions = ("pgbus.view_semaphore", "pgbus.release_slot")
     label = _("Release")
-    gone = _("Nothing was changed: no slot of this key is held any more.")
+    gone = _("Nothing was changed: no job holds a concurrency slot of this key any more.")
 
     def find(self, query: QueryDict) -> KeyStats | None:
         """Return the key's statistics if any of its slots is held."""
@@ -110,8 +110,8 @@ class Release(ObjectAction):
             yield _released_message(freed), messages.SUCCESS if freed else messages.WARNING
         if kept:
             text = ngettext(
-                "%(number)s running job was not covered by your confirmation and keeps its slot.",
-                "%(number)s running jobs were not covered by your confirmation and keep their slots.",
+                "%(number)s running job was not listed when you confirmed and keeps its slot.",
+                "%(number)s running jobs were not listed when you confirmed and keep their slots.",
                 len(kept),
             )
             yield text % {"number": formatting.number(len(kept))}, messages.WARNING
@@ -186,18 +186,18 @@ class DiscardLock(ObjectAction):
         if found.of_batch:
             title = gettext("Discard the lock of batch %(id)s?")
             warning = gettext(
-                "Batch %(id)s will continue unchanged. Once its key is free, another batch with this key can run at "
-                "the same time, so the same work may be done twice. This cannot be undone."
+                "Batch %(id)s will continue unchanged. Once its uniqueness key is free, another batch with this key can"
+                " run at the same time, so the same work may be done twice. This cannot be undone."
             )
         elif found.strategy == UniquenessKey.Strategy.WHILE_EXECUTING:
             warning = gettext(
-                "Job %(id)s will continue unchanged. Once its key is free, another job with this key can run at the "
-                "same time, so the same work may be done twice. This cannot be undone."
+                "Job %(id)s will continue unchanged. Once its uniqueness key is free, another job with this key can run"
+                " at the same time, so the same work may be done twice. This cannot be undone."
             )
         else:
             warning = gettext(
-                "Job %(id)s will continue unchanged. Once its key is free, the same job can be enqueued again, so it "
-                "may exist twice. This cannot be undone."
+                "Job %(id)s will continue unchanged. Once its uniqueness key is free, the same job can be enqueued "
+                "again, so it may exist twice. This cannot be undone."
             )
         return {
             "title": title % job,

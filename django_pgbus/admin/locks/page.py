@@ -44,7 +44,7 @@ HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
     "delayed": (Delayed, _("delayed")),
     "parked": (BlockedExecution, _("parked")),
     "batch": (Batch, _("not finished")),
-    "": (None, _("missing: its key will be released within a minute")),
+    "": (None, _("no longer exists: its uniqueness key will be released within a minute")),
 }
 
 
@@ -135,7 +135,7 @@ class LocksAdmin(ObjectActionAdmin):
         for_keys = totals.parked_for_keys.number
         note = ""
         if for_keys:
-            note = gettext("and %(number)s for a uniqueness key") % {"number": formatting.count(for_keys)}
+            note = gettext("and %(number)s waiting for a uniqueness key") % {"number": formatting.count(for_keys)}
         yield {
             "number": formatting.count(totals.parked.number),
             "label": ngettext("parked job", "parked jobs", totals.parked.number.number),
@@ -218,12 +218,12 @@ def _locked(key: KeyStats) -> str:
     }
     if not backend.since:
         text = gettext(
-            "Locked by database session %(pid)s (%(application)s). No job can take a slot until that session's "
-            "transaction ends."
+            "Locked by database session %(pid)s (%(application)s). No job can take a concurrency slot until that "
+            "session's transaction ends."
         )
     else:
         text = gettext(
-            "Locked by database session %(pid)s (%(application)s) since %(time)s. No job can take a slot until "
-            "that session's transaction ends."
+            "Locked by database session %(pid)s (%(application)s) since %(time)s. No job can take a concurrency "
+            "slot until that session's transaction ends."
         )
     return text % named

@@ -175,8 +175,8 @@ def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
     url = pages[StreamLog]
     if refusing := alarms.refusing:
         text = ngettext(
-            "A consumer group is halted because its cursor does not match the stream: %(names)s.",
-            "Consumer groups are halted because their cursors do not match the stream: %(names)s.",
+            "A consumer group is halted because its saved position does not match the stream: %(names)s.",
+            "Consumer groups are halted because their saved positions do not match the stream: %(names)s.",
             len(refusing),
         )
         yield _error(url, text % {"names": _names(refusing)})
@@ -207,7 +207,7 @@ def _names(names: Sequence[str]) -> str:
 
 def _transaction_alerts(found: LoadedSections) -> Iterator[Alert]:
     for one in found.get("held") or ():
-        text = gettext("A transaction has been open for %(age)s in process %(name)s (%(about)s).")
+        text = gettext("A transaction has been open for %(age)s in database process %(name)s (%(about)s).")
         if one.prepared:
             text = gettext("A prepared transaction has been open for %(age)s: %(name)s (%(about)s).")
         params = {

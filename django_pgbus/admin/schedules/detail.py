@@ -77,12 +77,12 @@ def _explanation(schedule: Any) -> str:
                 "time": formatting.timestamp(schedule.paused_at),
             }
         case "failing":
-            return gettext("Workers cannot enqueue its job, and keep trying. See the error below.")
+            return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
         case "late":
             return gettext("Its next run is overdue. Check that a worker with the current code is running.")
         case "removed":
             return gettext("No running worker declares this schedule, so it does not run.")
-    return gettext("Workers enqueue a job at each slot.")
+    return gettext("Workers enqueue a job at each scheduled time.")
 
 
 def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dict[str, Any]]:

@@ -80,7 +80,7 @@ class ScheduleForm(forms.Form):
     missed = forms.ChoiceField(
         label=_("Missed slots"),
         choices=list(MISSED_CHOICES.items()),
-        help_text=_("What happens to slots that pass while no worker is running."),
+        help_text=_("What happens to scheduled times (slots) that pass while no worker is running."),
     )
     max_missed = forms.IntegerField(
         label=_("Maximum number of missed slots"),
@@ -147,7 +147,9 @@ class ScheduleForm(forms.Form):
         if value != MASK:
             return value
         if shown.get(key) != MASK:
-            raise forms.ValidationError(gettext("A masked value must stay in its place. To move it, enter it again."))
+            raise forms.ValidationError(
+                gettext("A masked value must keep its position or name. To move it, enter the real value again.")
+            )
         return self._stored[field][key]
 
     def clean(self) -> dict[str, Any]:

@@ -76,8 +76,8 @@ class PauseGroup(GroupAction):
         return {
             "title": gettext("Pause group %(group)s of stream %(stream)s?") % found.names,
             "warning": _(
-                "Workers stop claiming entries for this group within a second, and finish the entries they have already "
-                "claimed. New entries wait until the group is resumed, and retention keeps them until then."
+                "Workers stop taking entries for this group within a second, and finish the entries they have already "
+                "taken. New entries wait until the group is resumed, and retention keeps them until then."
             ),
             "button": _("Pause group"),
         }
@@ -105,7 +105,7 @@ class ResumeGroup(GroupAction):
         """Return the context of the confirmation page."""
         return {
             "title": gettext("Resume group %(group)s of stream %(stream)s?") % found.names,
-            "warning": _("Workers continue immediately after the last entry that the group claimed."),
+            "warning": _("Workers continue immediately, from where the group was paused."),
             "stands": gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
             "button": _("Resume group"),
         }

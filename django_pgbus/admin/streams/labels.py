@@ -21,15 +21,16 @@ TRANSACTION_WARNING_SECONDS: Final = 30.0
 
 HALT_REASON_TEXTS: Final[dict[HaltReason, Text]] = {
     HaltReason.FENCE: _(
-        "The group's cursor was written by a version that uses a different rule to decide which positions are final."
+        "The group's saved position was written by a version of django-pgbus that uses a different rule to "
+        "decide when a position can no longer receive an entry."
     ),
     HaltReason.EPOCH: _(
-        "The group's cursor belongs to a different log. The database was restored into another cluster, or the "
-        "stream's log was truncated."
+        "The group's saved position belongs to a different log table. The database was restored into another "
+        "cluster, or the stream's log table was truncated."
     ),
     HaltReason.HEAD: _(
-        "The group's cursor is past the end of the stream's log. Entries were lost, possibly because a backup was "
-        "restored."
+        "The group's saved position is past the stream's last entry. Entries were lost, possibly because a "
+        "backup was restored."
     ),
 }
 
@@ -38,7 +39,7 @@ STATUS_LABELS: Final[dict[GroupStatus, tuple[StatusKind, Text, Text]]] = {
     GroupStatus.NOT_STARTED: (
         StatusKind.WAITING,
         _("not started"),
-        _("The group gets a cursor when its first worker starts."),
+        _("The group begins reading the stream when its first worker starts."),
     ),
     GroupStatus.HALTED: (StatusKind.LOST, _("halted"), ""),
     GroupStatus.PAUSED: (
@@ -69,21 +70,24 @@ BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
         "Worker %(worker)s has been handling the entries after %(low)s up to %(high)s since %(time)s."
     ),
     Blocker.EXPIRED_LEASE: _(
-        "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The next "
-        "available worker will reclaim them."
+        "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The "
+        "next available worker will handle them again."
     ),
     Blocker.ENTRY_RUNNING: _("Entry %(position)s is being handled individually."),
     Blocker.ENTRY_WAITING: _("Entry %(position)s is waiting for its turn."),
     Blocker.RETRY_SCHEDULED: _("Entry %(position)s failed and will be retried at %(time)s."),
     Blocker.RETRY_DUE: _("Entry %(position)s failed and has been due for a retry since %(time)s."),
-    Blocker.ROLLED_BACK: _("Position %(position)s was rolled back. The next claim will skip it."),
+    Blocker.ROLLED_BACK: _(
+        "Position %(position)s has no entry because the transaction that appended it was rolled back. Workers "
+        "will skip this position."
+    ),
     Blocker.OPEN_TRANSACTION: _(
-        "Position %(position)s is not committed yet. The oldest transaction that could commit it belongs to process "
-        "%(pid)s in database %(database)s%(who)s%(age)s."
+        "The entry at position %(position)s is not committed yet. The oldest transaction that could commit it "
+        "belongs to database process %(pid)s in database %(database)s%(who)s%(age)s."
     ),
     Blocker.PREPARED_TRANSACTION: _(
-        "Position %(position)s is not committed yet. The oldest transaction that could commit it is the prepared "
-        "transaction %(name)s in database %(database)s%(age)s."
+        "The entry at position %(position)s is not committed yet. The oldest transaction that could commit it "
+        "is the prepared transaction %(name)s in database %(database)s%(age)s."
     ),
 }
 

@@ -338,7 +338,7 @@ class StreamsAdmin(ObjectActionAdmin):
 def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
     """Yield a stream's summary cards: newest position, entries kept, size, worst lag, retries and dead letters."""
     worst = stream.worst
-    yield {"label": _("head"), "number": formatting.number(stream.head)}
+    yield {"label": _("newest position"), "number": formatting.number(stream.head)}
     oldest = ""
     if stream.oldest_seconds is not None:
         oldest = gettext("oldest %(age)s") % {"age": formatting.age(stream.oldest_seconds)}
@@ -367,7 +367,9 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
 def _state(entry: FailedEntrySummary | FailedEntryDetail) -> tuple[StatusKind, Text]:
     """Return the entry's status category and label."""
     if entry.status == "ready" and not entry.attempts and not entry.failed_at:
-        return StatusKind.WAITING, _("waiting") if entry.key is None else _("waiting for its key")
+        return StatusKind.WAITING, _("waiting") if entry.key is None else _(
+            "waiting for an earlier entry with the same key"
+        )
     return ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
 
 

@@ -84,10 +84,10 @@ class Rewind(GroupAction):
         entries = ngettext("%(number)s entry", "%(number)s entries", again.number) % {"number": number}
         params = {**group.names, "entries": entries, "position": formatting.number(found.position)}
         warning = gettext(
-            "Group %(group)s will handle every entry after position %(position)s again (%(entries)s). The handler's "
-            "earlier effects are not undone, so they are repeated unless the handler is idempotent. Ranges that are "
-            "being handled now will not be committed. Failure records and dead letters after that position are "
-            "deleted, because their entries will be delivered again."
+            "Group %(group)s will handle every entry after position %(position)s again (%(entries)s). The handler's"
+            " earlier effects are not undone, so they are repeated unless the handler is idempotent. Entries that "
+            "workers are handling now will not be recorded as handled. Failure records and dead letters after that "
+            "position are deleted, because their entries will be delivered again."
         )
         return {
             "title": gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % params,
@@ -104,7 +104,7 @@ class Rewind(GroupAction):
         group, position = found.group, _parse_int(form.get("after", ""))
         if position is None or position != found.position:
             # The confirmed position is no longer valid, for example because another user has rewound the group further.
-            yield gettext("Nothing was changed: the group has not claimed that far."), messages.WARNING
+            yield gettext("Nothing was changed: the group has not reached that position."), messages.WARNING
             return
         params = {**group.names, "position": formatting.number(position)}
 
@@ -124,8 +124,7 @@ class Rewind(GroupAction):
             return
         if not done:
             yield (
-                gettext("Nothing was changed: group %(group)s has not claimed any entries after that position.")
-                % params,
+                gettext("Nothing was changed: group %(group)s has not read any entries after that position.") % params,
                 messages.WARNING,
             )
             return

@@ -53,9 +53,9 @@ TOPICS = "orders."
 
 def empty_shop() -> None:
     """
-    Delete all of the shop's data: its rows, jobs, event deliveries, slots, keys, batches, ledger and emails.
+    Delete all of the shop's data: its rows, jobs, event deliveries, batches, ledger and emails.
 
-    No worker may be running.
+    Concurrency slots and uniqueness keys are deleted too. No worker may be running.
     """
     with transaction.atomic():
         for shop_model in SHOP_MODELS:

@@ -131,7 +131,7 @@ def parent_of(pid: int) -> int | None:
             return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
         except (OSError, ValueError, IndexError):
             return None
-    found = subprocess.run(  # macOS and the BSDs
+    found = subprocess.run(  # macOS and the BSDs have no /proc.
         ["ps", "-o", "ppid=", "-p", str(pid)],
         capture_output=True,
         text=True,
