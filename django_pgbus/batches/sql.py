@@ -1,9 +1,9 @@
 """
 The SQL statements of batches. Each statement declares the tables whose rows it locks.
 
-Counting a batch's jobs (its members) only inserts rows, so it never waits for a lock. A locked batch is skipped by the code
-that finishes batches, merges their counts, or counts their deleted jobs as failed. Transactions that add members to an
-existing batch share a lock on it. They wait only for the short internal transactions that merge counts or finish the batch.
+Adding a job to a batch, or finishing one, inserts a row of counts, so it never waits for a lock. A locked batch is
+skipped by the code that finishes batches, sums those rows into the batch's row, or records deleted jobs as failed.
+Transactions that add jobs to an existing batch share a lock on it. They wait only for those short internal transactions.
 """
 
 from django_pgbus.postgres import Statement

@@ -296,7 +296,7 @@ class Claimer:
 
     def _pop_proven_floors(self, xmin: int) -> dict[Level, int]:
         """
-        Return, for each level, a queue position at or below which no new job can appear.
+        Return, for each queue and priority, a position at or below which no new job can appear.
 
         A checkpoint pairs scan positions with a transaction id taken after them. This removes the checkpoints whose
         older transactions have all ended, and returns the positions of the newest one.

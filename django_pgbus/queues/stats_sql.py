@@ -7,9 +7,9 @@ there are. The row budget (`budget`) is divided among the queues, so that a hund
 
 from django_pgbus.postgres import Statement
 
-# Counts the ready, running, delayed and dead jobs of each queue. Within a queue and priority, running jobs come first,
-# because workers claim the lowest positions and a requeued job gets a new one. So only the first rows are read from the
-# table, and the rest are counted in the index.
+# Counts the ready, running, delayed and dead jobs of each queue. The index does not show whether a job is running.
+# But workers claim jobs in index order and a requeued job goes to the back, so running jobs are always at the front. The
+# statement reads only those rows from the table, and counts the others in the index.
 QUEUES = Statement(
     sql="""
     WITH RECURSIVE line AS (

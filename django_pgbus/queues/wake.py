@@ -122,7 +122,7 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
 
     With autocommit off, Django runs no commit hooks, and workers find the jobs by polling instead.
 
-    levels: the lowest new position in each level. 0 registers the level without notifying.
+    levels: for each queue and priority, the lowest position of its new jobs. 0 registers it without a notification.
     due: for each queue, the seconds until its earliest new delayed job is due.
     """
     connection = connections[database()]
@@ -153,7 +153,11 @@ def register_levels(levels: Iterable[Level]) -> None:
 
 
 def write_levels(levels: Iterable[Level]) -> int:
-    """Insert or refresh `pgbus_levels` rows, and return how many were new or over ten minutes old. Locks: levels."""
+    """
+    Record in `pgbus_levels` that these queues and priorities have jobs, so that workers poll them.
+
+    An existing row is rewritten only if it is over ten minutes old. Return the number of rows written. Locks: levels.
+    """
     queues, priorities, suspects = zip(*levels, strict=True) if (levels := list(levels)) else ((), (), ())
     return sql.REGISTER_LEVELS.count(queues=list(queues), priorities=list(priorities), suspects=list(suspects))
 

@@ -104,7 +104,7 @@ class LinkedValueFilter(ChoiceFilter):
     """A filter whose value comes from a link, because there are too many values to list."""
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
-        """Return the current value as the only choice."""
+        """Offer only the value from the URL as a choice, so that the sidebar shows the active filter."""
         given = self.value()
         return [(given, formatting.printable(given))] if given else []
 

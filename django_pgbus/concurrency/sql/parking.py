@@ -1,4 +1,4 @@
-"""Statements that park jobs, and that find, promote and discard parked jobs."""
+"""Statements for jobs that wait for a concurrency slot or a uniqueness key: park, find, promote and discard them."""
 
 from django_pgbus.postgres import Statement
 

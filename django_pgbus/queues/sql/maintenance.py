@@ -1,4 +1,4 @@
-"""Register levels, notify workers, and delete old rows."""
+"""Record which queues and priorities have jobs, notify workers, and delete old rows."""
 
 from django_pgbus.postgres import Statement
 

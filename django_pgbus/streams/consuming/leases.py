@@ -237,7 +237,7 @@ def may_pass_gaps(group: GroupId, fence: Fence) -> bool:
 
 
 def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID) -> Range | None:
-    """Take over and return the lowest range whose lease has expired, if there is one. Locks: stream_leases (skipping)."""
+    """Take over and return the first range of entries whose lease expired, if any. Locks: stream_leases (skipping)."""
     found = sql.RECLAIM.tuples(group=group.id, worker=worker, lease=f"{lease} seconds", token=token)
     return _read(group, token, found)
 
@@ -306,7 +306,9 @@ def commit(token: uuid.UUID, failures: Sequence[EntryFailure] = ()) -> bool:
 
 def requeue(token: uuid.UUID, low: int, failures: Sequence[EntryFailure] = ()) -> bool:
     """
-    Release the part of a range above `low`, so that any worker can claim it at once. Return False if the lease was lost.
+    Release the leased entries after position `low`, so that any worker can claim them at once.
+
+    Return False if the lease was lost.
 
     Locks: stream_leases.
     """

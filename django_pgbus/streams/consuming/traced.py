@@ -26,7 +26,7 @@ TRACED_OUTCOMES: Final = {
 
 
 def traced(handle: Callable[Concatenate[Consumer, H, P], R]) -> Callable[Concatenate[Consumer, H, P], R]:
-    """Decorate a function that handles a range or a retry entry, so that it runs inside the tracing hooks."""
+    """Decorate a function that handles stream entries, so that it runs inside the tracing hooks."""
 
     @wraps(handle)
     def wrapper(consumer: Consumer, held: H, /, *args: P.args, **kwargs: P.kwargs) -> R:

@@ -89,11 +89,12 @@ MAY_RUN_NOW = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# Extends the claim on the first retry entry of a key to the entries behind it that have never been attempted. It stops
-# at the first entry that was attempted, is `suspect` (was running when its process crashed), was once a dead letter, or
-# shares its key with an earlier leased range. No other worker claims these entries, since they are not the first of
-# their key, so the lock can only wait for an operator's discard. The entries are marked `suspect` until their outcome
-# is stored. Nothing is claimed if there are fewer than two entries or if the group is paused.
+# After a worker has claimed the oldest waiting entry of a key, this claims the key's later entries too, so that they run
+# together. It stops at the first entry that has been attempted before, may have crashed a process (`suspect`), was once a
+# dead letter, or must wait because a worker is still handling earlier entries with this key. No other worker claims these
+# entries, since they are not the first of their key, so the lock can only wait for an operator's discard. The statement
+# sets `suspect` in advance and storing the outcome clears it, so the flag remains only after a crash.
+# Nothing is claimed if there are fewer than two entries or if the group is paused.
 GATHER_BACKLOG = Statement(
     sql="""
     WITH line AS MATERIALIZED (

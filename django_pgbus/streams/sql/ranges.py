@@ -47,7 +47,7 @@ RESUME_RANGE = Statement(
     """,
     locks=("stream_leases",),
 )
-# Takes over the lowest range whose lease has expired.
+# Takes over the earliest range of stream entries whose lease has expired.
 RECLAIM = Statement(
     sql="""
     WITH lapsed AS MATERIALIZED (
@@ -70,7 +70,7 @@ RECLAIM = Statement(
     """,
     locks=("stream_leases",),
 )
-# Renews the leases of ranges. Locked rows are skipped, because they are being committed or reclaimed.
+# Renews the leases on ranges of stream entries. Locked rows are skipped, because they are being committed or reclaimed.
 RENEW = Statement(
     sql="""
     WITH mine AS MATERIALIZED (

@@ -160,8 +160,8 @@ def _end_job(*, idle: bool) -> None:
 def _forget_running_loop() -> None:
     """Unset a loop that a job left running, as Playwright's sync API does. Django refuses queries in such a thread."""
     asyncio._set_running_loop(None)
-    # While the event loop was set, Django gave the job connections other than the thread's usual ones. Queue those to
-    # be closed.
+    # Django uses separate database connections while an event loop is running. Schedule the ones that the job opened
+    # during that time for closing.
     seen = list(_thread_connections.found.values())
     for connection in set(seen) - set(find_connections()):
         helper_threads.retired.append(connection)

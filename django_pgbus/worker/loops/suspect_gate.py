@@ -23,7 +23,7 @@ class SuspectGate:
         self._current: Delivery | None = None
 
     def may_claim(self) -> bool:
-        """Return whether to claim a suspect: one may be queued, and the previous one has ended or run for a lease period."""
+        """Return whether to claim a job that a crash interrupted. The previous one must have ended or run for a lease."""
         return self.waiting and not self._is_occupied()
 
     def on_claimed(self, suspect: Delivery) -> None:

@@ -42,7 +42,7 @@ def exit_reason(
     code: the exit code, or the negative number of the signal that killed the process.
     asked: the shutdown stage that the supervisor requested.
     killed: the supervisor sent SIGKILL to shut the process down.
-    leaving: the exit code that the process reported before exiting.
+    leaving: the code with which the process said it would exit, if it did. It tells a planned exit from a crash.
     holds: the process still held jobs.
     timed_out: the process or the supervisor found a run that exceeded its hard timeout.
     """
