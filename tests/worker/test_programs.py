@@ -23,15 +23,15 @@ SUPERVISOR = """
 import ctypes, fcntl, sys, termios
 import django
 django.setup()
-from django_pgbus.worker.config import Capsule, ProcessPlan, WorkerPlan
-from django_pgbus.worker.shutdown import demands
+from django_pgbus.worker.config import QueueGroupSpec, ProcessPlan, WorkerPlan
+from django_pgbus.worker.shutdown import shutdown_requests
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 
 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)
-demands().install()
-capsules = (Capsule(queues=(sys.argv[2],), threads=1),)
-plan = ProcessPlan(capsules=capsules, database="default", grace=30.0, lease=30.0, beat=10.0, poll=1.0)
+shutdown_requests().install()
+queue_groups = (QueueGroupSpec(queues=(sys.argv[2],), threads=1),)
+plan = ProcessPlan(queue_groups=queue_groups, database="default", grace=30.0, lease=30.0, beat=10.0, poll=1.0)
 Supervisor(WorkerPlan(process=plan, name="w"), main="tests.worker.program_children." + sys.argv[1]).run()
 """
 

@@ -450,8 +450,8 @@ def script(tmp_path, main, argument, before="", then=""):
     import django
     django.setup()
     from django_pgbus import signals
-    from django_pgbus.worker.config import Capsule, WorkerPlan
-    from django_pgbus.worker.shutdown import demands
+    from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
+    from django_pgbus.worker.shutdown import shutdown_requests
     from django_pgbus.worker.supervisor.supervisor import Supervisor
     from tests.worker.test_plan import process_plan
     from tests.worker.test_supervisor import Recorder
@@ -466,12 +466,12 @@ def script(tmp_path, main, argument, before="", then=""):
     signals.process_ended.connect(receivers[1])
     signals.stop_demanded.connect(receivers[2])
     if __name__ == "__main__":
-        demands().install()
+        shutdown_requests().install()
         recorder = Recorder()
-        plan = process_plan(capsules=(Capsule(queues=({argument!r},), threads=1),), grace=600.0)
+        plan = process_plan(queue_groups=(QueueGroupSpec(queues=({argument!r},), threads=1),), grace=600.0)
         supervisor = Supervisor(
             WorkerPlan(process=plan, name="w"),
-            wishes=demands(), repairer=recorder, main="tests.worker.children.{main}",
+            wishes=shutdown_requests(), repairer=recorder, main="tests.worker.children.{main}",
         )
         code = supervisor.run()
         print("calls", *[call[0] for call in recorder.calls], flush=True)
