@@ -1,8 +1,8 @@
 """
 The exceptions that pgbus raises.
 
-All errors derive from PgbusError. Most validation errors also derive from ValueError, TypeError or LookupError. Snooze is
-not an error: a task raises it to run again later.
+All errors derive from PgbusError. Most validation errors also derive from ValueError, TypeError or LookupError. Snooze and
+GiveUp are not errors of pgbus: a task raises them to run again later, or to fail without a retry.
 """
 
 from __future__ import annotations
@@ -120,6 +120,21 @@ class TaskTimeout(PgbusError):
 
 class TaskSuperseded(PgbusError):
     """This run lost its lease and another run took over the job. This run's result will not be stored."""
+
+
+class JobExpired(PgbusError):
+    """The job's deadline passed before it could run, or run again. Found in the `errors` of its result."""
+
+    def __init__(self, message: str = "The job expired before it could run, or run again.") -> None:
+        super().__init__(message)
+
+
+class GiveUp(Exception):
+    """Raise this in a task or handler to fail without a retry. `reason` is stored as the dead letter's error message."""
+
+    def __init__(self, reason: str = "") -> None:
+        super().__init__(reason)
+        self.reason = reason
 
 
 class Snooze(Exception):

@@ -61,6 +61,9 @@ task_superseded = Signal()  # delivery
 # A job exceeded its timeout. `hard` is True if the job did not stop when it was interrupted.
 task_timed_out = Signal()  # delivery, hard
 
+# A job expired and will not run, or not run again. `exc_info` is None unless a failed attempt has just ended the job.
+job_expired = Signal()  # delivery, traceback, exc_info
+
 # A job was discarded.
 task_discarded = Signal()  # delivery
 

@@ -33,8 +33,10 @@ from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
     Backoff,
+    ExceptionClasses,
     Policy,
     checked_backoff,
+    checked_exceptions,
     checked_max_attempts,
     checked_payload_keys,
     checked_priority,
@@ -77,6 +79,8 @@ def subscribe(
     idempotent: bool = False,
     max_attempts: int | None = None,
     backoff: Backoff | None = None,
+    retry_on: ExceptionClasses | None = None,
+    no_retry_on: ExceptionClasses | None = None,
     timeout: float | timedelta | None = None,
     transactional: bool = False,
     sensitive: Iterable[str] = (),
@@ -88,7 +92,7 @@ def subscribe(
 
     queue_name: the event queue to use. Several handlers can share a queue. Event queues are displayed as `@name`.
     idempotent: if True, the handler completes at most once per event id, even if the event is published again.
-    max_attempts, timeout, transactional: the same as for tasks.
+    max_attempts, retry_on, no_retry_on, timeout, transactional: the same as for tasks.
     backoff: a function `backoff(exception, event)` that returns the delay before the next attempt, or None to stop
         retrying.
     sensitive: the payload keys whose values are masked wherever the event is displayed.
@@ -109,6 +113,8 @@ def subscribe(
             policy = Policy(
                 max_attempts=checked_max_attempts(max_attempts) or 0,
                 backoff=checked_backoff(backoff, "event"),
+                retry_on=checked_exceptions(retry_on, "retry_on"),
+                no_retry_on=checked_exceptions(no_retry_on, "no_retry_on"),
                 timeout=checked_timeout(timeout),
                 transactional=checked_transactional(transactional, function),
                 sensitive=checked_payload_keys(sensitive),

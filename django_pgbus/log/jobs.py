@@ -33,6 +33,11 @@ def _task_dead_lettered(
     logger.error("%s was dead-lettered: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
 
 
+@logs_signal(signals.job_expired)
+def _job_expired(*, delivery: Any, **kwargs: Any) -> None:
+    logger.warning("%s #%s expired and was discarded.", delivery.task, delivery.id, **with_traceback(**kwargs))
+
+
 @logs_signal(signals.task_snoozed)
 def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
     logger.info("%s snoozed for %.1f s.", job_label(delivery), delay)

@@ -99,6 +99,11 @@ def check_task(task: object) -> None:
         )
     if task.run_after is not None:
         raise InvalidSchedule("A scheduled task runs at its slots. Remove run_after from using().", field="task")
+    if overridden := getattr(task, "overridden", ()):
+        raise InvalidSchedule(
+            f"A schedule does not store {overridden[0]}. Remove it from using(), and pass it to @task instead.",
+            field="task",
+        )
 
 
 def check_policies(missed: object, max_missed: object, overlap: object) -> None:

@@ -89,6 +89,7 @@ class PgbusBackend(BaseTaskBackend):
         path = checked_path(task)
         arguments = prepare(args, kwargs)
         check_arguments(task, arguments.args, arguments.kwargs)
+        arguments = storing.with_job_options(task, arguments)
         if not tracing.hooks:
             return cast("TaskResult[P, R]", storing.store_one(self, task, path, arguments))
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path)
@@ -119,6 +120,7 @@ class PgbusBackend(BaseTaskBackend):
         self.validate_task(task)
         for one in payloads:
             check_arguments(task, one.args, one.kwargs)
+        payloads = [storing.with_job_options(task, one) for one in payloads]
         return storing.insert(self, task, checked_path(task), payloads, block=None, ignore_on_conflict=True)
 
     def get_result(self, result_id: str) -> AnyTaskResult:
@@ -151,7 +153,7 @@ def _prepare_row(task: AnyTask, index: int, row: Any) -> Payload:
         check_arguments(task, arguments.args, arguments.kwargs)
     except InvalidPayload as error:
         raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
-    return arguments
+    return storing.with_job_options(task, arguments)
 
 
 def _check_priority(priority: Any) -> None:

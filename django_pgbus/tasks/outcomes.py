@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from typing import Final
 
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.constraints import NO_CONSTRAINTS, Constraints
+
+# The `reason` of a `DeadLettered` outcome whose job expired, and the note of that job in the archive.
+EXPIRED: Final = "expired"
 
 
 # Not frozen, for speed: one instance is created per job.
@@ -59,7 +63,11 @@ class Rescheduled:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLettered:
-    """A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted."""
+    """
+    A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted.
+
+    With the reason `EXPIRED`, the job is archived as discarded instead.
+    """
 
     delivery: Delivery
     reason: str

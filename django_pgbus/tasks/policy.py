@@ -6,13 +6,13 @@ import difflib
 import inspect
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from django_pgbus.concurrency import policy as concurrency
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import EVENT_QUEUE, get_settings
-from django_pgbus.exceptions import InvalidHandler, InvalidQueue
+from django_pgbus.exceptions import GiveUp, InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
@@ -24,6 +24,8 @@ OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
 
 # A function that returns the retry delay. It takes the exception, and the task's TaskResult or the handler's Event.
 Backoff = Callable[[BaseException, Any], float | timedelta | None]
+
+ExceptionClasses = type[BaseException] | tuple[type[BaseException], ...]
 
 
 class InvalidTaskQueue(InvalidQueue, InvalidTask):
@@ -39,6 +41,14 @@ class Policy:
     timeout: float | None = None
     transactional: bool = False
     sensitive: tuple[str, ...] = ()
+    retry_on: tuple[type[BaseException], ...] | None = None  # None retries every exception
+    no_retry_on: tuple[type[BaseException], ...] | None = None
+
+    def retries(self, error: BaseException) -> bool:
+        """Return whether an attempt whose function raised `error` may be retried."""
+        if isinstance(error, (GiveUp, *(self.no_retry_on or ()))):
+            return False
+        return self.retry_on is None or isinstance(error, self.retry_on)
 
 
 def policy_of(task: AnyTask) -> Policy:
@@ -49,6 +59,8 @@ def policy_of(task: AnyTask) -> Policy:
         timeout=getattr(task, "timeout", None),
         transactional=getattr(task, "transactional", False),
         sensitive=getattr(task, "sensitive", ()),
+        retry_on=getattr(task, "retry_on", None),
+        no_retry_on=getattr(task, "no_retry_on", None),
     )
 
 
@@ -85,14 +97,35 @@ def checked_max_attempts(value: object) -> int | None:
     return value
 
 
-def checked_timeout(value: object) -> float | None:
-    """Validate `timeout` and return it in seconds, or None for no limit."""
+def checked_timeout(value: object, name: str = "timeout") -> float | None:
+    """Validate the duration option `name` and return it in seconds, or None for no limit."""
     if value is None:
         return None
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 < seconds < 1e9:
-        raise InvalidTask(f"timeout must be a positive number of seconds or a timedelta, got {short_repr(value)}.")
+        raise InvalidTask(f"{name} must be a positive number of seconds or a timedelta, got {short_repr(value)}.")
     return float(seconds)
+
+
+def checked_expires(value: object) -> float | None:
+    """Validate `expires` and return it in seconds, or None if jobs do not expire."""
+    if isinstance(value, datetime):
+        raise InvalidTask(
+            "expires must be a number of seconds or a timedelta, counted from when the job is due, got a datetime. "
+            "For a job that is due now, write expires=deadline - timezone.now()."
+        )
+    return checked_timeout(value, "expires")
+
+
+def checked_exceptions(value: object, name: str) -> tuple[type[BaseException], ...] | None:
+    """Validate `retry_on` or `no_retry_on` and return it as a tuple, or None if it is not set."""
+    if value is None:
+        return None
+    classes = tuple(value) if isinstance(value, (tuple, list)) else (value,)
+    for one in classes:
+        if not (isinstance(one, type) and issubclass(one, BaseException)):
+            raise InvalidTask(f"{name} must be an exception class or a tuple of them, got {short_repr(one)}.")
+    return classes
 
 
 def checked_backoff(value: object, second: str = "task_result") -> Backoff | None:

@@ -16,15 +16,16 @@ from typing import Any, Final
 from django.conf import settings
 from django.utils import timezone
 
-from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.exceptions import InvalidPayload, JobExpired
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResultStatus, task_backends
 from django_pgbus.tasks.execution.running_result import History, history
+from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.missing import missing_task
-from django_pgbus.tasks.outcomes import Enqueued
+from django_pgbus.tasks.outcomes import EXPIRED, Enqueued
 from django_pgbus.tasks.payload import Payload, decode, decode_result
-from django_pgbus.tasks.task import changed
+from django_pgbus.tasks.task import changed, with_options
 
 STATUS: Final = {
     "ready": TaskResultStatus.READY,
@@ -120,6 +121,8 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
         errors=past.errors,
         worker_ids=_workers(found, past),
     )
+    if found.state == "discarded" and found.note == EXPIRED:
+        result.errors.append(_task_error(JobExpired()))
     if found.state == "succeeded":
         object.__setattr__(result, "_return_value", decode_result(found.result))
     return result
@@ -127,7 +130,7 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
 
 def stored_task(found: Any, alias: str) -> AnyTask:
     """
-    Return the task with the job's stored queue, priority and backend, or a placeholder if it cannot be imported.
+    Return the task with the job's stored queue, priority, backend and options, or a placeholder if it cannot be imported.
 
     If the stored backend is not configured here, `alias` is used instead.
     """
@@ -137,7 +140,7 @@ def stored_task(found: Any, alias: str) -> AnyTask:
         "backend": found.backend if found.backend in task_backends.settings else alias,
     }
     try:
-        return changed(find_task(found.task), **as_stored)
+        return with_options(changed(find_task(found.task), **as_stored), options_in(found.payload))
     except (Exception, SystemExit):  # Importing runs the project's code, which may raise anything.
         return missing_task(found.task, **as_stored)
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, fields
-from datetime import timedelta
+from dataclasses import MISSING, dataclass, fields, replace
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec, TypeVar, overload
 
 from django_pgbus.concurrency.policy import Limit
@@ -28,11 +28,15 @@ from django_pgbus.tasks.compat import (
     task_backends,
 )
 from django_pgbus.tasks.enqueueing import hints
+from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.policy import (
     OPTIONS_ATTRIBUTE,
     Backoff,
+    ExceptionClasses,
     checked_backoff,
+    checked_exceptions,
+    checked_expires,
     checked_limit,
     checked_max_attempts,
     checked_sensitive,
@@ -57,11 +61,15 @@ class PgbusTask(AnyTask):
     """
     A Django task with options for retries, timeouts, transactions, masking, uniqueness and concurrency.
 
-    See `task()` for the options. `using()` cannot change them.
+    See `task()` for the options. `using()` can change `max_attempts`, `timeout` and `expires`.
     """
 
     max_attempts: int | None = None
     backoff: Backoff | None = None
+    retry_on: ExceptionClasses | None = None
+    no_retry_on: ExceptionClasses | None = None
+    expires: float | timedelta | None = None
+    overridden: tuple[str, ...] = ()  # the names of the pgbus options that using() has changed
     timeout: float | timedelta | None = None
     transactional: bool = False
     sensitive: Iterable[str] = ()
@@ -81,6 +89,9 @@ class PgbusTask(AnyTask):
         for name, value in {
             "max_attempts": checked_max_attempts(self.max_attempts),
             "backoff": checked_backoff(self.backoff),
+            "retry_on": checked_exceptions(self.retry_on, "retry_on"),
+            "no_retry_on": checked_exceptions(self.no_retry_on, "no_retry_on"),
+            "expires": checked_expires(self.expires),
             "timeout": checked_timeout(self.timeout),
             "transactional": checked_transactional(self.transactional, self.func),
             "sensitive": checked_sensitive(self.sensitive, self.func),
@@ -96,6 +107,24 @@ class PgbusTask(AnyTask):
             secret_keys.declaring_tasks.add(self.module_path)
         if self.limit is not None:
             limits[self.module_path] = self.limit
+
+    def using(
+        self,
+        *,
+        priority: int | None = None,
+        queue_name: str | None = None,
+        run_after: datetime | timedelta | None = None,
+        backend: str | None = None,
+        max_attempts: int | None = None,
+        timeout: float | timedelta | None = None,
+        expires: float | timedelta | None = None,
+    ) -> PgbusTask:
+        """Return a copy of the task whose jobs are stored with these options. None leaves an option unchanged."""
+        own = {"max_attempts": max_attempts, "timeout": timeout, "expires": expires}
+        given = {"priority": priority, "queue_name": queue_name, "run_after": run_after, "backend": backend, **own}
+        changes: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
+        overridden = tuple(name for name in own if name in changes or name in self.overridden)
+        return replace(self, overridden=overridden, **changes)
 
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Raise TypeError, as Django's tasks do, with a message that suggests `enqueue()` and `call()`."""
@@ -118,7 +147,8 @@ class PgbusTask(AnyTask):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the task by path, as Django 6.1 does. Pickling the function would fail: its name refers to the task."""
-        changes = {name: getattr(self, name) for name in ("priority", "backend", "queue_name", "run_after")}
+        names = ("priority", "backend", "queue_name", "run_after", "overridden", *self.overridden)
+        changes = {name: getattr(self, name) for name in names}
         return _unpickle_task, (self.module_path, changes)
 
     def __copy__(self) -> PgbusTask:
@@ -129,13 +159,20 @@ class PgbusTask(AnyTask):
         return self
 
 
-OPTIONS = ("priority", "queue_name", "backend", "takes_context", *PgbusTask.__annotations__)
+OPTIONS = (
+    "priority",
+    "queue_name",
+    "backend",
+    "takes_context",
+    *(name for name in PgbusTask.__annotations__ if name != "overridden"),
+)
 
 
 def unchecked(kind: type[AnyTask], **values: Any) -> AnyTask:
     """Create a task without validating it. A stored job may use a queue or backend that the settings no longer allow."""
     task = object.__new__(kind)
-    for name, value in values.items():
+    defaults = {field.name: field.default for field in fields(kind) if field.default is not MISSING}
+    for name, value in (defaults | values).items():
         object.__setattr__(task, name, value)
     return task
 
@@ -143,6 +180,13 @@ def unchecked(kind: type[AnyTask], **values: Any) -> AnyTask:
 def changed(task: AnyTask, **changes: Any) -> AnyTask:
     """Return a copy of `task` with some fields replaced, without validating it."""
     return unchecked(type(task), **{field.name: getattr(task, field.name) for field in fields(task)} | changes)
+
+
+def with_options(task: AnyTask, options: JobOptions) -> AnyTask:
+    """Return `task` as `using()` would for a job that was stored with these options."""
+    changes = options.overrides() | ({} if options.expires is None else {"expires": options.expires})
+    changes = {name: value for name, value in changes.items() if value != getattr(task, name, None)}
+    return changed(task, overridden=tuple(changes), **changes) if changes and isinstance(task, PgbusTask) else task
 
 
 def _unpickle_task(path: str, changes: dict[str, Any]) -> AnyTask:
@@ -162,6 +206,9 @@ def task(
     takes_context: Literal[True],
     max_attempts: int | None = ...,
     backoff: Backoff | None = ...,
+    retry_on: ExceptionClasses | None = ...,
+    no_retry_on: ExceptionClasses | None = ...,
+    expires: float | timedelta | None = ...,
     timeout: float | timedelta | None = ...,
     transactional: bool = ...,
     sensitive: Iterable[str] = ...,
@@ -179,6 +226,9 @@ def task(
     takes_context: Literal[False] = ...,
     max_attempts: int | None = ...,
     backoff: Backoff | None = ...,
+    retry_on: ExceptionClasses | None = ...,
+    no_retry_on: ExceptionClasses | None = ...,
+    expires: float | timedelta | None = ...,
     timeout: float | timedelta | None = ...,
     transactional: bool = ...,
     sensitive: Iterable[str] = ...,
@@ -204,6 +254,9 @@ def task(
     - `max_attempts`: how many times a job may run, including the first attempt. Defaults to the `MAX_ATTEMPTS` setting.
     - `backoff`: a function `(exception, task_result)` that returns the delay before the next attempt, in seconds or as a
       timedelta, or None to stop retrying.
+    - `retry_on`, `no_retry_on`: an exception class or a tuple of them. An exception is retried if it matches `retry_on`
+      (by default all do) and does not match `no_retry_on`.
+    - `expires`: how long after it is first due a job may still start, in seconds or as a timedelta.
     - `timeout`: how long one attempt may run, in seconds or as a timedelta.
     - `transactional`: if True, the function runs in the same transaction that marks the job as finished.
     - `sensitive`: the names of arguments to mask in logs, tracebacks and the admin.

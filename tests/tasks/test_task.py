@@ -112,9 +112,9 @@ def test_using_changes_what_django_says_and_keeps_the_rest(run_after):
     assert import_order.run_after is None
 
 
-def test_using_does_not_change_the_policy():
-    with pytest.raises(TypeError, match="max_attempts"):
-        import_order.using(max_attempts=1)
+def test_using_does_not_change_how_the_function_is_called():
+    with pytest.raises(TypeError, match="transactional"):
+        import_order.using(transactional=True)
     with pytest.raises(FrozenInstanceError):
         import_order.max_attempts = 1
 

@@ -44,6 +44,7 @@ from django_pgbus.queues.sql.operations import (
     PAUSE,
     REDRIVE,
     RESUME,
+    REWRITE_DEAD,
     RUNNING_AS_SEEN,
     WAITING_OR_RUNNING,
 )
@@ -82,6 +83,7 @@ __all__ = [
     "REQUEUE_EXPIRED",
     "RESCHEDULE",
     "RESUME",
+    "REWRITE_DEAD",
     "RUNNING_AS_SEEN",
     "RUN_NOW",
     "SEND",

@@ -137,6 +137,18 @@ LOCK_DEAD = Statement(
     locks=("dead_letters",),
 )
 
+# Replaces the payloads of dead letters that LOCK_DEAD has locked.
+REWRITE_DEAD = Statement(
+    sql="""
+    UPDATE pgbus_dead_letters AS letter
+    SET payload = rewritten.payload::json
+    FROM unnest(%(ids)s::bigint[], %(payloads)s::text[]) AS rewritten (id, payload)
+    WHERE letter.id = ANY (ARRAY[rewritten.id])
+    """,
+    locks=("dead_letters",),
+    again=("dead_letters",),
+)
+
 DELETE_DEAD = Statement(
     sql="""
     DELETE FROM pgbus_dead_letters

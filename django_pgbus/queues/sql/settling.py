@@ -87,7 +87,7 @@ RESCHEDULE = Statement(
     again=("messages",),
 )
 
-# Dead-letters jobs. A job with a discard request is archived as discarded instead.
+# Dead-letters jobs. A job that has expired or has a discard request is archived as discarded instead.
 DEAD_LETTER = Statement(
     sql="""
     WITH gone AS (
@@ -100,7 +100,9 @@ DEAD_LETTER = Statement(
           AND message.leased_until IS NOT NULL
         RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
                   message.delivery, message.constraints, message.batch_id,
-                  message.event_id, message.topic, message.enqueued_at, message.worker, message.discard_requested,
+                  message.event_id, message.topic, message.enqueued_at, message.worker,
+                  message.discard_requested OR outcome.reason = 'expired' AS discard_requested,
+                  outcome.reason = 'expired' AND NOT message.discard_requested AS expired, outcome.not_run,
                   message.attempts - outcome.not_run AS attempts,
                   CASE
                       WHEN outcome.error IS NULL THEN message.errors
@@ -127,8 +129,9 @@ DEAD_LETTER = Statement(
                                    batch_id, event_id, topic, enqueued_at, outcome, note, worker, started_at)
         SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
                event_id, topic, enqueued_at,
-               'discarded', '', worker,
-               statement_timestamp() - make_interval(secs => ended_ago + ran_for)
+               'discarded', CASE WHEN expired THEN 'expired' ELSE '' END, worker,
+               CASE WHEN NOT expired OR not_run = 0
+                    THEN statement_timestamp() - make_interval(secs => ended_ago + ran_for) END
         FROM gone
         WHERE discard_requested
     )

@@ -36,6 +36,7 @@ from django_pgbus.tasks.batching.finish import CALLBACK_NAMES, Callback, NewBatc
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
 from django_pgbus.tasks.enqueueing import refusals
 from django_pgbus.tasks.enqueueing.calls import call_error
+from django_pgbus.tasks.job_options import to_store
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_queue
@@ -428,6 +429,7 @@ def _callback(event: str, task: Any) -> Callback:
         priority=int(task.priority),
         backend=task.backend,
         due_in=run_after.total_seconds() if run_after else 0.0,
+        options=to_store(task, run_after),
     )
 
 

@@ -22,7 +22,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.keys import shown, stored
 from django_pgbus.queues import delayed
-from django_pgbus.tasks import tracing
+from django_pgbus.tasks import job_options, tracing
 from django_pgbus.tasks.outcomes import KeyConflict
 from django_pgbus.uniqueness import keys
 
@@ -40,6 +40,7 @@ class Callback:
     priority: int
     backend: str
     due_in: float = 0.0
+    options: dict[str, float] = field(default_factory=dict)  # see tasks/job_options.py
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,13 +75,16 @@ def open_batch(new: NewBatch) -> int | KeyConflict:
 
 def _as_stored(callback: Callback) -> dict[str, Any]:
     """Return a callback as a dict. It includes the current tracing headers, because another process will enqueue it."""
+    members = asdict(callback)
+    if not callback.options:
+        del members[job_options.KEY]
     if not tracing.hooks:
-        return asdict(callback)
+        return members
     about = tracing.Sending(operation="create", destination=callback.queue, task=callback.task)
     with tracing.sending(about):
         pass
     headers = tracing.kept(about.headers)
-    return {**asdict(callback), tracing.KEY: headers} if headers else asdict(callback)
+    return {**members, tracing.KEY: headers} if headers else members
 
 
 def reopen(id: int) -> bool:
@@ -178,12 +182,13 @@ def _enqueue_callbacks(row: Any) -> None:
     payload = json.dumps({"args": [argument], "kwargs": {}}, ensure_ascii=False)
     for event, callback in json.loads(row.callbacks).items():
         if ended.get(event):
+            document = job_options.carried(payload, callback.get(job_options.KEY, {}))
             delayed.send(
                 callback["queue"],
                 callback["priority"],
                 callback["task"],
                 callback["backend"],
-                [tracing.carried(payload, callback.get(tracing.KEY, {}))],
+                [tracing.carried(document, callback.get(tracing.KEY, {}))],
                 timedelta(seconds=callback["due_in"]),
             )
 

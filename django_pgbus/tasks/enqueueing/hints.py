@@ -7,7 +7,7 @@ from typing import Final
 
 _ATTEMPTS: Final = "Use max_attempts, which counts the first attempt too."
 _BACKOFF: Final = "Did you mean 'backoff'? It takes a function (exception, task_result); the default is exponential."
-_RETRIED: Final = "Every exception is retried. Use a backoff function that returns None for those that should not be."
+_NO_RETRY: Final = "Use no_retry_on, an exception class or a tuple of them."
 _TIMEOUT: Final = "Use timeout (seconds or a timedelta)."
 _RUN_AFTER: Final = "To delay one job, write .using(run_after=...).enqueue(...) with a timedelta or a datetime."
 _ACKS: Final = "Leave it out: a job is acknowledged after it ran, and runs again if its worker is lost."
@@ -17,14 +17,13 @@ _BATCH: Final = "Use .enqueue(*args, **kwargs), and Batch to run a task after a 
 
 OPTIONS: Final = {
     "acks_late": _ACKS,
-    "autoretry_for": _RETRIED,
+    "autoretry_for": "Use retry_on, an exception class or a tuple of them. Without it, every exception is retried.",
     "base": "Leave it out: put shared behaviour into a decorator below @task, or connect to the task signals.",
     "bind": "Use takes_context=True and name the first parameter `context`.",
     "countdown": _RUN_AFTER,
     "default_retry_delay": _BACKOFF,
-    "dont_autoretry_for": _RETRIED,
+    "dont_autoretry_for": _NO_RETRY,
     "eta": _RUN_AFTER,
-    "expires": "Jobs do not expire. Compare context.task_result.enqueued_at with the time in the task.",
     "ignore_result": "Leave it out: a task that returns None stores no return value.",
     "max_retries": _ATTEMPTS,
     "name": "Leave it out: a task is named by its import path.",
@@ -39,6 +38,7 @@ OPTIONS: Final = {
     "routing_key": "Did you mean 'queue_name'?",
     "serializer": "Leave it out: arguments are always stored as JSON.",
     "soft_time_limit": _TIMEOUT,
+    "throws": _NO_RETRY,
     "time_limit": _TIMEOUT,
     "track_started": "Leave it out: the status of a running job is always RUNNING.",
 }
@@ -49,7 +49,7 @@ METHODS: Final = {
     "defer": _ENQUEUE,
     "delay": _ENQUEUE,
     "delay_on_commit": f"{_ENQUEUE} The job is part of the current transaction, so no worker sees it before the commit.",
-    "retry": "Raise an exception to be retried, or Snooze(seconds) to run again without using an attempt.",
+    "retry": "Raise an exception to be retried, Snooze(seconds) to run again without using an attempt, or GiveUp to stop.",
     "s": _BATCH,
     "send": _ENQUEUE,
     "si": _BATCH,
@@ -60,11 +60,14 @@ _KEYWORDS: Final = {
     "countdown": _RUN_AFTER,
     "delay": _RUN_AFTER,
     "eta": _RUN_AFTER,
+    "expires": "To let one job expire, write .using(expires=...).enqueue(...).",
     "kwargs": _ARGUMENTS,
+    "max_attempts": "To set the attempts of one job, write .using(max_attempts=...).enqueue(...).",
     "priority": "To set the priority of one job, write .using(priority=...).enqueue(...).",
     "queue": "To choose the queue of one job, write .using(queue_name=...).enqueue(...).",
     "queue_name": "To choose the queue of one job, write .using(queue_name=...).enqueue(...).",
     "run_after": _RUN_AFTER,
+    "timeout": "To set the timeout of one job, write .using(timeout=...).enqueue(...).",
 }
 
 

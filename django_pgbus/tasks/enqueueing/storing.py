@@ -17,7 +17,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
-from django_pgbus.tasks import lifecycle, outcomes, results
+from django_pgbus.tasks import job_options, lifecycle, outcomes, results
 from django_pgbus.tasks.batching.context import Block, joined
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
 from django_pgbus.tasks.constraints import NO_CONSTRAINTS, Constraints, bind, declares_any
@@ -30,6 +30,13 @@ ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 # The range to which `run_after` is clamped. Timestamps outside it overflow when converted to another time zone.
 EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
 LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
+
+
+def with_job_options(task: AnyTask, payload: Payload) -> Payload:
+    """Return the payload with the task's expiry and the options that `using()` has changed, if there are any."""
+    if not (getattr(task, "overridden", None) or getattr(task, "expires", None)):
+        return payload
+    return payload._replace(text=job_options.carried(payload.text, job_options.to_store(task, _due(task.run_after))))
 
 
 def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import GiveUp
 from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.policy import Backoff
 
@@ -32,6 +33,8 @@ def delay(
     value, the default delay applies and `backoff_broken` is sent, so that a bug in it cannot lose the job. `scrub` masks
     the job's secrets in that signal.
     """
+    if isinstance(exception, GiveUp):
+        return None
     if backoff is None or subject is None:
         return default_delay(failures)
     try:

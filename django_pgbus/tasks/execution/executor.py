@@ -31,7 +31,7 @@ from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_s
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle, tracing
 from django_pgbus.tasks.batching import batch
-from django_pgbus.tasks.execution import backoff, scope, sentry, sync_calls, unstorable
+from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, unstorable
 from django_pgbus.tasks.execution.awaiting import await_uncancelled, await_while_leased, await_with_timeout
 from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe, path_of, while_handling
 from django_pgbus.tasks.execution.reporting import (
@@ -54,6 +54,7 @@ from django_pgbus.tasks.execution.run_outcomes import (
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
 from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, options_in
 from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
@@ -78,15 +79,18 @@ class Executor:
 
     def prepare(self, delivery: Delivery) -> JobRun | Outcome:
         """Load the job's function and decode its arguments. Return a `JobRun`, or the outcome if the job cannot run."""
-        limit = get_settings().MAX_ATTEMPTS
+        options = NO_OPTIONS if delivery.payload.startswith(PLAIN_PREFIX) else options_in(delivery.payload)
         try:
             runnable = load(delivery)
         except BaseException as error:
+            limit = options.max_attempts or get_settings().MAX_ATTEMPTS
             if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
                 return exhausted
             return self._failed_before_call(
                 JobRun(self, delivery, Call(delivery, None, time.monotonic())), error, limit
             )
+        if options is not NO_OPTIONS:
+            runnable = runnable.for_options(options)
         limit = runnable.policy.max_attempts
         if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
             return exhausted
@@ -103,6 +107,8 @@ class Executor:
             constraints.of(delivery.constraints)
         except BaseException as error:
             return self._failed_before_call(run, error, limit)
+        if options is not NO_OPTIONS and expiry.expires_within(call, 0.0):
+            return expiry.expire(type(self), call)
         delivery.started_at = call.began
         delivery.started = True
         return run
@@ -280,6 +286,8 @@ class Executor:
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, Snooze):
+            if expiry.expires_within(run.call, error.seconds):
+                return expiry.expire(type(self), run.call)
             ended = time.monotonic()
             send_safely(signals.task_snoozed.send_robust, sender=type(self), delivery=run.delivery, delay=error.seconds)
             return Rescheduled(
@@ -323,9 +331,13 @@ class Executor:
             runnable.remember(call, failure.path, failure.traceback)
         delay: float | None = None
         reason = "exhausted"
-        if delivery.attempts < limit:
+        if _forbids_retry(run, error):
+            reason = "gave_up"
+        elif delivery.attempts < limit:
             delay = None if run.returned else self._retry_delay(run, error)
             reason = "retry" if delay is not None else "gave_up"
+        if delay is not None and expiry.expires_within(call, delay):
+            return expiry.expire(type(self), call, failure, self._error_entry(run, error, failure.traceback))
         if delay is not None:
             report_failed_attempt(type(self), call, error, failure, delay)
         else:
@@ -339,7 +351,7 @@ class Executor:
         # Omit the traceback, because its secrets cannot be masked here.
         text = f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
         entry = self._error_entry(run, error, text)
-        if delivery.attempts >= limit or run.returned:
+        if delivery.attempts >= limit or run.returned or _forbids_retry(run, error):
             return outcome_of_failure(
                 run.call, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
             )
@@ -437,6 +449,11 @@ def _encoded(run: JobRun, value: Any) -> str:
         problem = unstorable.bad_result(error)
     run.returned = True
     raise problem
+
+
+def _forbids_retry(run: JobRun, error: BaseException) -> bool:
+    """Return whether GiveUp or the retry rules end the job. They do not apply to an error from before the call."""
+    return run.delivery.started and not run.runnable.policy.retries(error)
 
 
 def _archived(run: JobRun, success: Success) -> bool:

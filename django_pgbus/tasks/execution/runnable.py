@@ -7,11 +7,12 @@ handlers and stream handlers. Tasks are implemented here; `events` and `streams`
 
 from __future__ import annotations
 
+import copy
 import inspect
 import logging
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Any, Final, cast
 
@@ -34,10 +35,12 @@ from django_pgbus.tasks.compat import (
 )
 from django_pgbus.tasks.execution import running_result
 from django_pgbus.tasks.execution.current import current_job
+from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
 from django_pgbus.tasks.policy import Policy, policy_of
+from django_pgbus.tasks.task import with_options
 
 
 @dataclass(slots=True)
@@ -69,6 +72,10 @@ class Runnable:
 
     def for_topic(self, topic: str) -> Runnable:
         """Return the runnable for this topic. A stream handler may have different options in each consumer group."""
+        return self
+
+    def for_options(self, options: JobOptions) -> Runnable:
+        """Return the runnable for a job that was stored with these options. Only the jobs of tasks have any."""
         return self
 
     def open(self, call: Call, worker: str) -> None:
@@ -124,6 +131,12 @@ class RunnableTask(Runnable):
         self.is_async = inspect.iscoroutinefunction(task.func)
         self.policy = policy_of(task)
         self._sender = type(task.get_backend())
+
+    def for_options(self, options: JobOptions) -> Runnable:
+        """Return a copy in which the job's options replace those of the task."""
+        own = copy.copy(self)
+        own.task, own.policy = with_options(self.task, options), replace(self.policy, **options.overrides())
+        return own
 
     def open(self, call: Call, worker: str) -> None:
         """Decode the arguments."""

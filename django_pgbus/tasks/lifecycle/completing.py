@@ -19,7 +19,7 @@ from django_pgbus.postgres.arrays import seconds, texts
 from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
-from django_pgbus.tasks import constraints
+from django_pgbus.tasks import constraints, job_options
 from django_pgbus.tasks.execution import backoff, final_failure
 from django_pgbus.tasks.lifecycle import event_claims
 from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
@@ -227,7 +227,8 @@ def fail_timed_out(
 
     The supervisor calls this after the process has exited. The job is rescheduled, or dead-lettered if it has no
     attempts left. Return that outcome, or None if the job has been requeued or claimed again, or if an operator has
-    discarded the job. If `claimed_at` is None, any claim with this delivery number matches.
+    discarded the job. If `claimed_at` is None, any claim with this delivery number matches. `max_attempts` is the task's
+    limit, which the job's own options override.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -264,7 +265,7 @@ def fail_timed_out(
         topic=row.topic,
     )
     signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
-    if row.attempts >= max_attempts:
+    if row.attempts >= (job_options.options_in(row.payload).max_attempts or max_attempts):
         gave_up = DeadLettered(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
         if give_up([gave_up], 0.0).get(id) is not False:
             return None

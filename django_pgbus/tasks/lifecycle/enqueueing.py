@@ -10,10 +10,11 @@ from django.db import transaction
 from django_pgbus.batches import counts
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks import constraints
+from django_pgbus.tasks import constraints, job_options
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.lifecycle.admission import Admission, Candidate
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit
@@ -98,7 +99,7 @@ def redrive(ids: Iterable[int]) -> Redriven:
     Enqueue dead letters again under their original ids, and report those that a uniqueness key or limit rejected.
 
     The attempt count restarts at 0, the delivery number keeps rising, and the error history is kept. A job leaves its
-    batch: the batch has already counted it as failed and is not reopened.
+    batch: the batch has already counted it as failed and is not reopened. It also loses its deadline.
 
     Locks: dead_letters, semaphores (under `discard` and `raise`).
     """
@@ -119,6 +120,7 @@ def redrive(ids: Iterable[int]) -> Redriven:
             if admitted:
                 sql.DELETE_DEAD.count(ids=admitted)
             unconstrained = [letter.id for letter in letters if letter.id not in bound]
+            _drop_deadlines([letter for letter in letters if letter.id not in bound])
             ready: list[ReadyRow] = sql.REDRIVE.rows(ids=unconstrained) if unconstrained else []
             redriven_ids = sorted([*admitted, *(row.id for row in ready)])
             batches = {letter.id: letter.batch_id for letter in letters if letter.batch_id is not None}
@@ -133,12 +135,18 @@ def redrive(ids: Iterable[int]) -> Redriven:
     return redriven
 
 
+def _drop_deadlines(letters: Sequence[StoredJobRow]) -> None:
+    payloads = {one.id: text for one in letters if (text := job_options.without_expiry(one.payload)) != one.payload}
+    if payloads:
+        sql.REWRITE_DEAD.count(ids=list(payloads), payloads=texts(list(payloads.values())))
+
+
 def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constraints]) -> dict[int, AdmissionResult]:
     candidates = [
         Candidate(
             NewJob(
                 task=letter.task,
-                payload=letter.payload,
+                payload=job_options.without_expiry(letter.payload),
                 queue=letter.queue,
                 priority=letter.priority,
                 backend=letter.backend,

@@ -15,7 +15,7 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution import final_failure, unstorable
 from django_pgbus.tasks.execution.executor import HandBack, Outcome, Superseded
-from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.tasks.outcomes import EXPIRED, DeadLettered, Rescheduled, Success
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.counting import Counter
@@ -187,6 +187,11 @@ class Completer(ConnectedLoop):
         if isinstance(written, dict):
             for outcome in outcomes:
                 if written.get(outcome.delivery.id):
+                    if (
+                        isinstance(outcome, DeadLettered) and outcome.reason == EXPIRED
+                    ):  # `job_expired` was sent already.
+                        overrides[outcome.delivery] = None if outcome.not_run else RunOutcome.FAILED
+                        continue
                     if kind is DeadLettered:
                         overrides[outcome.delivery] = RunOutcome.FAILED  # The job was discarded, not dead-lettered.
                     signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
