@@ -28,6 +28,7 @@ if TYPE_CHECKING:
         InvalidSchedule,
         InvalidStream,
         InvalidTopic,
+        JobCancelled,
         JobExpired,
         JobNotUnique,
         ScheduleDoesNotExist,
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from django_pgbus.streams.stream import Stream
     from django_pgbus.tasks.backend import PgbusBackend
     from django_pgbus.tasks.batching.batch import Batch, acurrent_batch, current_batch
+    from django_pgbus.tasks.cancelling import acancel, cancel, is_cancelled
     from django_pgbus.tasks.decorators import ensures_uniqueness, limits_concurrency
     from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
     from django_pgbus.tasks.task import task
@@ -79,6 +81,7 @@ __all__ = [
     "InvalidSchedule",
     "InvalidStream",
     "InvalidTopic",
+    "JobCancelled",
     "JobExpired",
     "JobNotUnique",
     "Limit",
@@ -90,6 +93,7 @@ __all__ = [
     "TaskSuperseded",
     "TaskTimeout",
     "Unique",
+    "acancel",
     "acurrent_batch",
     "aenqueue_many",
     "apause_schedule",
@@ -99,11 +103,13 @@ __all__ = [
     "arun_schedule",
     "aschedule",
     "aunschedule",
+    "cancel",
     "consume",
     "current_batch",
     "current_slot",
     "enqueue_many",
     "ensures_uniqueness",
+    "is_cancelled",
     "limits_concurrency",
     "pause_schedule",
     "publish",
@@ -139,6 +145,10 @@ _MODULE_BY_NAME = {
     "InvalidTopic": "exceptions",
     "InvalidKey": "exceptions",
     "JobNotUnique": "exceptions",
+    "JobCancelled": "exceptions",
+    "acancel": "tasks.cancelling",
+    "cancel": "tasks.cancelling",
+    "is_cancelled": "tasks.cancelling",
     "Limit": "concurrency.policy",
     "Unique": "uniqueness.policy",
     "ensures_uniqueness": "tasks.decorators",

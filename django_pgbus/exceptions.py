@@ -118,6 +118,10 @@ class TaskTimeout(PgbusError):
     """The task ran longer than its timeout."""
 
 
+class JobCancelled(PgbusError):
+    """The job was cancelled. `cancel(force=True)` raises this in a sync task."""
+
+
 class TaskSuperseded(PgbusError):
     """This run lost its lease and another run took over the job. This run's result will not be stored."""
 

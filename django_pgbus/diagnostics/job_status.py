@@ -101,7 +101,7 @@ LEASE_EXPIRED_DISCARDED: Final = _(
     "Worker %(worker)s stopped responding. The job will be discarded and will not run again."
 )
 DISCARD_REQUESTED: Final = _(
-    "Discard requested. Worker %(worker)s will be notified at its next heartbeat; if the job succeeds first, "
+    "Discard requested. Worker %(worker)s was asked to stop the job; if the job finishes without noticing, "
     "it counts as succeeded."
 )
 RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")

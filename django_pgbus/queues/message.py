@@ -58,7 +58,10 @@ class Delivery:
     ready_at: float | None = None  # monotonic time at which the job became ready, if known
     started: bool = False
     superseded: bool = False  # the lease is lost, so this run can no longer store an outcome
-    discard: bool = False  # an operator has asked to discard the job
+    discard: bool = False  # the job was cancelled, or an operator has asked to discard it
+    interrupt: bool = False  # the job was cancelled with `force=True`
+    cancel_seen: bool = False  # the job's code was told of the cancellation, so returning no longer counts as success
+    thread: int = 0  # the id of the thread that is inside the job's sync function, or 0
     hand_back: bool = False  # the process is stopping, so the job is to be requeued
     ended: bool = False
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.

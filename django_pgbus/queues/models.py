@@ -110,6 +110,8 @@ class Message(Work):
     suspect = models.BooleanField(_("suspect"), db_default=False)
     started = models.BooleanField(_("started"), db_default=False)
     discard_requested = models.BooleanField(_("discard requested"), db_default=False)
+    # Set together with `discard_requested` by `cancel(force=True)`.
+    interrupt_requested = models.BooleanField(_("interrupt requested"), db_default=False)
     leased_until = models.DateTimeField(_("leased until"), null=True)
     # When the job last became ready. For a delayed job or a requeued dead letter, `enqueued_at` would overstate the
     # wait.

@@ -28,6 +28,8 @@ COALESCE_SECONDS: Final = 0.050  # seconds
 # The minimum time between two writes, by one process, of the `pgbus_levels` row that tells workers that a queue and
 # priority are in use.
 LEVEL_CACHE_SECONDS: Final = 60.0
+# The notification that makes workers read the cancel requests for their jobs.
+CANCELLED: Final = ["cancel"]
 
 
 class _RecentlySent:

@@ -16,7 +16,7 @@ from typing import Any, Final
 from django.conf import settings
 from django.utils import timezone
 
-from django_pgbus.exceptions import InvalidPayload, JobExpired
+from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResultStatus, task_backends
 from django_pgbus.tasks.execution.running_result import History, history
 from django_pgbus.tasks.job_options import options_in
@@ -123,6 +123,8 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
     )
     if found.state == "discarded" and found.note == EXPIRED:
         result.errors.append(_task_error(JobExpired()))
+    if found.state == "discarded" and not found.note:  # A note gives another reason, such as a duplicate.
+        result.errors.append(_task_error(JobCancelled("The job was cancelled.")))
     if found.state == "succeeded":
         object.__setattr__(result, "_return_value", decode_result(found.result))
     return result

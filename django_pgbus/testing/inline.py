@@ -20,9 +20,9 @@ from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import lifecycle, outcomes, results
+from django_pgbus.tasks import cancelling, lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
+from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
@@ -174,8 +174,20 @@ class _InlineExecutor(Executor):
         """Run one claimed job and store its outcome. Return the exception that failed the attempt, or None."""
         self._raised = None
         prepared: Any = self.prepare(delivery)
-        outcome: Outcome = prepared.sync() if isinstance(prepared, JobRun) else prepared
+
+        def on_cancel_requested(id: int) -> None:
+            delivery.discard |= id == delivery.id
+
+        cancelling.on_requested.append(on_cancel_requested)
+        try:
+            outcome: Outcome = prepared.sync() if isinstance(prepared, JobRun) else prepared
+        finally:
+            cancelling.on_requested.remove(on_cancel_requested)
+        if delivery.discard:
+            lifecycle.discard([delivery.id])  # The job may have rolled back the request, which used its connection.
         match outcome:
+            case HandBack():
+                lifecycle.hand_back([delivery.token])
             case outcomes.Success():
                 lifecycle.succeed([outcome], time.monotonic())
             case outcomes.Rescheduled():

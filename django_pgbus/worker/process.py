@@ -117,6 +117,7 @@ class WorkerProcess:
             queue_groups=self._groups,
             reporter=self._reporter,
             stop_run=self._stop_run,
+            force_stop=self._force_stop,
             declare=self._declare if plan.declares else lambda: 0,
             completer_is_behind=self._completer.is_behind,
         )
@@ -333,6 +334,10 @@ class WorkerProcess:
         """Interrupt a job that was discarded or whose lease was lost, if it can be interrupted."""
         for group in self._groups:
             group.coroutines.cancel(delivery)
+        self._deadlines.wake()
+
+    def _force_stop(self, delivery: Delivery) -> None:
+        self._watch.force(delivery)
         self._deadlines.wake()
 
     def _on_stuck(self, held: Leased) -> None:

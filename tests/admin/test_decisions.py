@@ -84,7 +84,7 @@ def test_discard_settles_what_waits(which: str, places: Places, admin_client: Cl
 def test_discard_marks_what_runs(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.running, "discard")
     assert Message.objects.get(pk=places.running.pk).discard_requested
-    assert told(response) == ["1 job is running. Its worker will be asked to stop it at the next heartbeat."]
+    assert told(response) == ["1 job is running. Its worker was asked to stop it."]
     assert logged() == [("message", str(places.running.pk), "Discard requested while the job was running.")]
     assert "discarding" in response.content.decode()
 
@@ -110,7 +110,7 @@ def test_mixed_outcomes_are_told_apart(places: Places, admin_client: Client) -> 
     response = select(admin_client, "message", "discard", chosen, post="yes")
     assert told(response) == [
         "1 job was discarded.",
-        "1 job is running. Its worker will be asked to stop it at the next heartbeat.",
+        "1 job is running. Its worker was asked to stop it.",
         "1 of the selected jobs had already ended and was left unchanged.",
     ]
 

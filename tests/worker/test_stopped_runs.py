@@ -142,6 +142,11 @@ def starts(what, name):
 
 
 @task
+def starts_without_a_timeout(what, name):
+    globals()[what](name)
+
+
+@task
 async def astarts(what, name):
     await globals()[what](name)
 
@@ -208,6 +213,18 @@ def test_a_sync_run_that_lost_its_lease(worker, what):
     job.superseded = True
     worker.watch.interrupt(time.monotonic())
     assert type(outcome_of_stopped(worker)) is Superseded
+    assert running("other") == others
+
+
+@pytest.mark.parametrize("what", ["program", "system", "query_in_a_transaction", "query_in_a_thread"])
+def test_a_sync_run_that_is_cancelled_by_force(worker, what):
+    job = worker.start(starts_without_a_timeout, what, "stopped")
+    worker.start(starts_without_a_timeout, what, "other")
+    until(lambda: running("stopped") and running("other"))
+    others = running("other")
+    job.discard = job.interrupt = True
+    worker.watch.force(job)
+    assert type(outcome_of_stopped(worker)) is HandBack
     assert running("other") == others
 
 

@@ -155,8 +155,8 @@ def _discarded_message(number: int) -> str:
 
 def _discard_requested_message(number: int) -> str:
     text = ngettext(
-        "%(number)s job is running. Its worker will be asked to stop it at the next heartbeat.",
-        "%(number)s jobs are running. Their workers will be asked to stop them at the next heartbeat.",
+        "%(number)s job is running. Its worker was asked to stop it.",
+        "%(number)s jobs are running. Their workers were asked to stop them.",
         number,
     )
     return text % {"number": formatting.number(number)}

@@ -71,6 +71,26 @@ MARK_DISCARD = Statement(
     locks=("messages",),
 )
 
+# Follows MARK_DISCARD in the same transaction, which has already locked the rows.
+MARK_INTERRUPT = Statement(
+    sql="""
+    UPDATE pgbus_messages AS message
+    SET interrupt_requested = true
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    """,
+    locks=("messages",),
+)
+
+DISCARD_REQUESTS = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at,
+           message.interrupt_requested
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (%(ids)s::bigint[])
+      AND message.discard_requested
+    """
+)
+
 # Finds which of these jobs are leased, except those claimed after the operator saw them (`seen_at`) and those that have
 # a discard request.
 RUNNING_AS_SEEN = Statement(

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable
 from typing import Final, TypeVar
 
-from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
+from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.queues.message import Delivery
 
 T = TypeVar("T")
@@ -14,6 +14,12 @@ T = TypeVar("T")
 
 # How often a coroutine that is awaited in a job thread checks that its job still has the lease.
 LEASE_POLL_SECONDS: Final = 0.05
+
+
+def caught_cancellation() -> bool:
+    """Return whether the current asyncio task was cancelled and has carried on."""
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
 
 
 async def await_uncancelled(call: Awaitable[T]) -> T:
@@ -28,12 +34,14 @@ async def await_uncancelled(call: Awaitable[T]) -> T:
 
 
 async def await_while_leased(delivery: Delivery, call: Awaitable[T]) -> T:
-    """Await `call`. If the job loses its lease first, cancel the call and raise TaskSuperseded."""
+    """Await `call`. If the job loses its lease or is cancelled, cancel the call and raise TaskSuperseded or JobCancelled."""
     pending = asyncio.ensure_future(call)
     while not pending.done():
-        if delivery.superseded:
+        if delivery.superseded or delivery.discard:
             pending.cancel()
             await asyncio.gather(pending, return_exceptions=True)
+            if not delivery.superseded:
+                raise JobCancelled
             raise TaskSuperseded("The job lost its lease and may be running in another worker.")
         await asyncio.wait([pending], timeout=LEASE_POLL_SECONDS)
     return pending.result()

@@ -25,14 +25,19 @@ from django.db import DatabaseError, OperationalError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.exceptions import Snooze, TaskSuperseded, TaskTimeout, WorkerLost
+from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle, tracing
 from django_pgbus.tasks.batching import batch
 from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, unstorable
-from django_pgbus.tasks.execution.awaiting import await_uncancelled, await_while_leased, await_with_timeout
+from django_pgbus.tasks.execution.awaiting import (
+    await_uncancelled,
+    await_while_leased,
+    await_with_timeout,
+    caught_cancellation,
+)
 from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe, path_of, while_handling
 from django_pgbus.tasks.execution.reporting import (
     asend_safely,
@@ -53,7 +58,7 @@ from django_pgbus.tasks.execution.run_outcomes import (
 )
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
 from django_pgbus.tasks.execution.running_result import history
-from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, options_in
 from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
@@ -135,6 +140,8 @@ class Executor:
             value = self._call(run)
             if type(value) is CoroutineType:
                 value = self._await_returned(run, value)
+            if run.delivery.cancel_seen:
+                raise JobCancelled
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
             return self._outcome_of_exception(run, error)
@@ -157,6 +164,8 @@ class Executor:
         try:
             await asend_safely(runnable.asend_started(call))
             value = await self._acall(run)
+            if run.delivery.discard and (run.delivery.cancel_seen or caught_cancellation()):
+                raise JobCancelled
             encoded = "null" if value is None else _encoded(run, value)
         except BaseException as error:
             # Check for cancellation whatever the exception is: a cancelled job's cleanup can fail, or a library can wrap
@@ -174,19 +183,30 @@ class Executor:
     def _call(self, run: JobRun) -> Any:
         runnable, call = run.runnable, run.call
         positional, timeout = runnable.positional(call), runnable.policy.timeout
-        if timeout is None and run.delivery.constraints is None:
-            return runnable.func(*positional, **call.kwargs)
-        self._watch.arm(run.delivery, timeout)
+        delivery = run.delivery
+        armed = timeout is not None or delivery.constraints is not None
+        if armed:
+            self._watch.arm(delivery, timeout)
         try:
-            self._on_armed()
+            delivery.thread = threading.get_ident()
+            if armed:
+                self._on_armed()
+            if delivery.discard:  # The request arrived too early for `TimeoutWatch.force` to find this thread.
+                raise JobCancelled
             return runnable.func(*positional, **call.kwargs)
         finally:
-            try:
-                self._watch.disarm()
-            except (TaskTimeout, TaskSuperseded):
-                # The interrupt arrived as the function ended, and may have cut disarm() short.
-                self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
-                raise
+            # Clear `thread` before reading `interrupt`. The interrupting thread writes and reads them in the other order.
+            delivery.thread = 0
+            if armed or delivery.interrupt:
+                try:
+                    if delivery.interrupt:
+                        self._watch.disarm_forced()
+                    else:
+                        self._watch.disarm()
+                except INTERRUPTS:
+                    # The interrupt arrived as the function ended, and may have cut disarm() short.
+                    self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
+                    raise
 
     async def _acall(self, run: JobRun) -> Any:
         runnable, call = run.runnable, run.call
@@ -230,6 +250,8 @@ class Executor:
                         value = self._call(run)
                         if type(value) is CoroutineType:
                             value = self._await_returned(run, value)
+                    if run.delivery.cancel_seen:
+                        raise JobCancelled
                     encoded = _encoded(run, value)
                     ended = time.monotonic()
                     success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
@@ -285,6 +307,9 @@ class Executor:
         """Return the outcome of a run that raised."""
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+        if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
+            # Any exception counts once the job knows, because a library can wrap JobCancelled.
+            return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, Snooze):
             if expiry.expires_within(run.call, error.seconds):
                 return expiry.expire(type(self), run.call)

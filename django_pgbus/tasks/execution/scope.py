@@ -19,7 +19,9 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.postgres import cancelling
+from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import programs
+from django_pgbus.tasks.execution.current import current_job
 
 T = TypeVar("T")
 
@@ -37,6 +39,7 @@ class Scope:
     def __init__(self, thread: threading.Thread | None = None) -> None:
         """`thread` is the thread that runs a sync job."""
         self.threads = {thread: time.monotonic()} if thread else {}  # the job's threads, and when each joined it
+        self.job: Delivery | None = None  # for helper threads, which do not inherit `current_job`
         self.programs: dict[int, float] = {}
         # Maps each database session to a unique object that identifies the statement it is running.
         self.statements: dict[Any, object] = {}
@@ -149,6 +152,33 @@ class _ThreadState(threading.local):
 
 thread_state: Final = _ThreadState()
 of_async_job: Final[ContextVar[Scope | None]] = ContextVar("pgbus_scope", default=None)
+# Each thread that runs sync jobs, with the attributes of its `thread_state`, by thread id.
+_job_threads: Final[dict[int, tuple[threading.Thread, dict[str, Any]]]] = {}
+
+
+def register_job_thread() -> None:
+    """Let other threads find the scopes of this thread's jobs with `of_thread`."""
+    _job_threads[threading.get_ident()] = (threading.current_thread(), thread_state.__dict__)
+
+
+def of_thread(thread_id: int, since: float) -> Scope | None:
+    """Return the scope of the sync job that another thread has been running since a monotonic time."""
+    if thread_id not in _job_threads:
+        return None
+    thread, state = _job_threads[thread_id]
+    scope: Scope | None = state.get("scope")
+    if scope is None and state.get("runs_jobs"):
+        scope = state["scope"] = Scope(thread)
+    if scope is None or scope.closed:  # The thread is doing work that all jobs share.
+        return None
+    scope.threads[thread] = since  # os.system() may have started a subprocess before the scope existed.
+    return scope
+
+
+def owning_job() -> Delivery | None:
+    """Return the job that this helper thread is working for, or None."""
+    scope = of_async_job.get() or thread_state.scope
+    return None if scope is None or scope.closed else scope.job
 
 
 def current() -> Scope | None:
@@ -156,6 +186,8 @@ def current() -> Scope | None:
     scope = of_async_job.get() or thread_state.scope
     if scope is None and thread_state.runs_jobs:
         scope = thread_state.scope = Scope(threading.current_thread())
+    if scope is not None and scope.job is None and not scope.closed:
+        scope.job = current_job.get()
     return scope
 
 

@@ -1,5 +1,5 @@
 """
-Stop a sync job that exceeds its timeout or loses its lease, by raising an exception in its thread.
+Stop a sync job that exceeds its timeout, loses its lease or is cancelled by force, by raising an exception in its thread.
 
 Python raises the exception at the thread's next bytecode, so a long C call is not interrupted. A job that is still running
 at its hard limit (the timeout plus `HARD_MARGIN_SECONDS`) can only be stopped by ending the process. The hard limits are
@@ -20,11 +20,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from django_pgbus.exceptions import TaskSuperseded, TaskTimeout
+from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import scope
 
 HARD_MARGIN_SECONDS: Final = 10.0  # seconds between a job's timeout and its hard limit
 EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it finds a stuck job
+INTERRUPTS: Final = (TaskTimeout, TaskSuperseded, JobCancelled)  # the exceptions that are raised in a job's thread
 
 
 class LeasedWork(Protocol):
@@ -94,12 +96,40 @@ class TimeoutWatch:
                     if self._limits is not None:
                         self._limits.withdraw(thread_id)
                     self._armed.pop(thread_id, None)
-            except (TaskTimeout, TaskSuperseded) as error:
+            except INTERRUPTS as error:
                 pending = error
         _raise_in(thread_id, None)
         scope.finish()
         if pending is not None:
             raise pending
+
+    def force(self, job: Delivery) -> None:
+        """
+        Raise JobCancelled in the job's sync function if it is running, and give it `HARD_MARGIN_SECONDS` to stop.
+
+        The job need not be armed. `job.interrupt` must already be set, so that its thread calls `disarm_forced`.
+        """
+        with self._lock:
+            if not (thread_id := job.thread):
+                return
+            armed, now = self._armed.get(thread_id), time.monotonic()
+            if armed is None:
+                started = scope.of_thread(thread_id, job.started_at)
+                armed = self._armed[thread_id] = _Armed(job, now, float("inf"), started=started)
+            job.cancel_seen = True
+            armed.deadline = min(armed.deadline, now)
+            armed.hard_limit = min(armed.hard_limit, now + HARD_MARGIN_SECONDS)
+            if not armed.raised:
+                armed.raised = True
+                _raise_in(thread_id, JobCancelled)
+                if armed.started is not None:
+                    armed.started.stop()
+
+    def disarm_forced(self) -> None:
+        """Do the same as `disarm`, but first wait for a call of `force` that may be arming this thread."""
+        with self._lock:
+            pass
+        self.disarm()
 
     @contextlib.contextmanager
     def awaiting(self, held: LeasedWork, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:

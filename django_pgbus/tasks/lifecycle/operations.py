@@ -87,12 +87,12 @@ def release(key: str, *, even_running: bool = False, only: Collection[tuple[int,
     return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE), even_running=even_running, only=only)
 
 
-def discard(ids: Iterable[int]) -> Discarded:
+def discard(ids: Iterable[int], *, force: bool = False) -> Discarded:
     """
     Archive waiting jobs as discarded, request a discard for running jobs, and report what happened to each.
 
-    A running job's worker sees the request at its next heartbeat. If a job moves to another table during the call, the
-    discard is tried again.
+    A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. If a job moves
+    to another table during the call, the discard is tried again.
 
     Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
     """
@@ -103,7 +103,7 @@ def discard(ids: Iterable[int]) -> Discarded:
     for _ in range(3):
         if not wanted:
             break
-        now_gone, now_marked = retrying(lambda: _discard_once(wanted))  # noqa: B023
+        now_gone, now_marked = retrying(lambda: _discard_once(wanted, force=force))  # noqa: B023
         gone |= now_gone
         marked |= now_marked
         if wanted := sorted(asked - gone - marked):
@@ -111,13 +111,17 @@ def discard(ids: Iterable[int]) -> Discarded:
             # only those. A retry locks `pgbus_messages` after other tables, against the lock order, so it runs only when
             # needed.
             wanted = [row.id for row in sql.WAITING_OR_RUNNING.rows(ids=wanted)]
+    if marked:
+        wake.once_committed(lambda: wake.notify([wake.CANCELLED]))
     return Discarded(settled=frozenset(gone), marked=frozenset(marked - gone), gone=asked - gone - marked)
 
 
-def _discard_once(wanted: list[int]) -> tuple[set[int], set[int]]:
+def _discard_once(wanted: list[int], *, force: bool) -> tuple[set[int], set[int]]:
     with transaction.atomic(using=database()):
         waiting: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted)
         marked = {row.id for row in sql.MARK_DISCARD.rows(ids=wanted)}
+        if force and marked:
+            sql.MARK_INTERRUPT.count(ids=sorted(marked))
         waiting += sql.DISCARD_DELAYED.rows(ids=wanted)
         constrained = sorted(row.id for row in waiting if row.constrained)
         freed = slots.free(constrained)

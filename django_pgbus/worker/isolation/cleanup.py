@@ -20,7 +20,7 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres.cleanup import abandon, is_left_open
 from django_pgbus.postgres.session_state import state_of
-from django_pgbus.tasks.execution.scope import thread_state
+from django_pgbus.tasks.execution.scope import register_job_thread, thread_state
 from django_pgbus.worker.isolation import helper_threads, interception
 
 
@@ -92,6 +92,7 @@ def adopt_thread() -> JobContext:
     interception.install()
     jobs = JobContext()
     thread_state.runs_jobs, thread_state.context = True, jobs.context
+    register_job_thread()
     return jobs
 
 

@@ -136,7 +136,8 @@ class Completer(ConnectedLoop):
         self._write(Success, by_type[Success], lifecycle.succeed, overrides)
         self._write(Rescheduled, by_type[Rescheduled], lifecycle.put_off, overrides)
         self._write(DeadLettered, by_type[DeadLettered], lifecycle.give_up, overrides)
-        self._requeue([outcome.delivery for outcome in by_type[HandBack]], overrides)
+        self._requeue([outcome.delivery for outcome in by_type[HandBack] if not outcome.delivery.discard], overrides)
+        self._archive_cancelled([outcome for outcome in by_type[HandBack] if outcome.delivery.discard], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
@@ -205,6 +206,20 @@ class Completer(ConnectedLoop):
                 raise
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         overrides.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
+
+    def _archive_cancelled(self, outcomes: Sequence[HandBack], overrides: Overrides) -> None:
+        """
+        Archive cancelled jobs by writing a retry, which the database turns into a discard.
+
+        A requeue would do the same, but it skips a locked row, and the job would then stay until its lease expires.
+        """
+        now = time.monotonic()
+        retries = [
+            Rescheduled(delivery=one.delivery, delay=0.0, reason="retry", error=None, ran_for=one.ran_for, ended=now)
+            for one in outcomes
+        ]
+        overrides.update((one.delivery, None) for one in outcomes)
+        self._write(Rescheduled, retries, lifecycle.put_off, overrides)
 
     def _one_by_one(
         self, outcomes: Sequence[O], settle: Callable[[Sequence[O], float], Any], overrides: Overrides

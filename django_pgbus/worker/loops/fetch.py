@@ -31,6 +31,7 @@ from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.loops.cancellations import Cancellations
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.contended import ContendedJobs
 from django_pgbus.worker.loops.fast_poll import FastPoll
@@ -61,6 +62,7 @@ class FetchLoop(ConnectedLoop):
         queue_groups: Sequence[QueueGroup],
         reporter: Reporter,
         stop_run: Callable[[Delivery], None],
+        force_stop: Callable[[Delivery], None] = lambda delivery: None,
         declare: Callable[[], Any] = lambda: None,
         completer_is_behind: Callable[[], bool] = lambda: False,
     ) -> None:
@@ -71,6 +73,7 @@ class FetchLoop(ConnectedLoop):
         self._groups = queue_groups
         self._reporter = reporter
         self._stop_run = stop_run
+        self._cancellations = Cancellations(held, stop_run, force_stop)
         self._declare = declare
         self._declare_at = 0.0  # when to write the event subscriptions; infinite once they are written
         # Database time of the newest event subscription, read after writing ours. If it later goes back, a failover lost
@@ -112,6 +115,9 @@ class FetchLoop(ConnectedLoop):
 
     def on_notifications(self, notifications: list[Any]) -> None:
         """Queue notifications from other processes. The loop reads them between claims, never during one."""
+        if wake.CANCELLED in notifications:
+            self._cancellations.notified = True
+            self.wake()
         if self._groups and not self._draining:  # A loop that is not claiming would never read them.
             self._notifications.extend(notifications)
             self.wake()
@@ -180,6 +186,10 @@ class FetchLoop(ConnectedLoop):
 
     def work(self) -> float:
         """Do one round and return the seconds to wait before the next."""
+        self._cancellations.check_if_due()
+        return min(self._round(), self._cancellations.seconds_until_due())
+
+    def _round(self) -> float:
         if self._draining:
             if not self.drained:
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
