@@ -59,7 +59,9 @@ if TYPE_CHECKING:
     from django_pgbus.tasks.cancelling import acancel, cancel, is_cancelled
     from django_pgbus.tasks.decorators import ensures_uniqueness, limits_concurrency
     from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
+    from django_pgbus.tasks.progress import JobProgress, aget_progress, areport_progress, get_progress, report_progress
     from django_pgbus.tasks.task import task
+    from django_pgbus.tasks.waiting import await_for_result, wait_for_result
     from django_pgbus.uniqueness.policy import Unique
 
 __version__ = "0.1.0"
@@ -84,6 +86,7 @@ __all__ = [
     "JobCancelled",
     "JobExpired",
     "JobNotUnique",
+    "JobProgress",
     "Limit",
     "PgbusBackend",
     "ScheduleDoesNotExist",
@@ -96,31 +99,37 @@ __all__ = [
     "acancel",
     "acurrent_batch",
     "aenqueue_many",
+    "aget_progress",
     "apause_schedule",
     "apublish",
     "apublish_many",
+    "areport_progress",
     "aresume_schedule",
     "arun_schedule",
     "aschedule",
     "aunschedule",
+    "await_for_result",
     "cancel",
     "consume",
     "current_batch",
     "current_slot",
     "enqueue_many",
     "ensures_uniqueness",
+    "get_progress",
     "is_cancelled",
     "limits_concurrency",
     "pause_schedule",
     "publish",
     "publish_many",
     "recurring",
+    "report_progress",
     "resume_schedule",
     "run_schedule",
     "schedule",
     "subscribe",
     "task",
     "unschedule",
+    "wait_for_result",
 ]
 
 _MODULE_BY_NAME = {
@@ -131,6 +140,13 @@ _MODULE_BY_NAME = {
     "acurrent_batch": "tasks.batching.batch",
     "current_batch": "tasks.batching.batch",
     "ConcurrencyLimitExceeded": "exceptions",
+    "JobProgress": "tasks.progress",
+    "aget_progress": "tasks.progress",
+    "areport_progress": "tasks.progress",
+    "get_progress": "tasks.progress",
+    "report_progress": "tasks.progress",
+    "await_for_result": "tasks.waiting",
+    "wait_for_result": "tasks.waiting",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
     "consume": "streams.consumers",

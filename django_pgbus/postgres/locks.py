@@ -22,6 +22,7 @@ LOCK_ORDER: Final = {
     "processed_events": "An event claim is taken, completed or released for a job whose row is already locked.",
     "event_counts": "A sweep merges these event counts in separate transactions.",
     "run_counts": "A sweep merges these run counts in separate transactions.",
+    "progress": "Workers store the progress of jobs, and a sweep purges it, in separate transactions.",
     "subscriptions": "Workers update the event subscriptions when they start, in separate transactions.",
     "streams": "A stream's row is locked while its partitions are created or dropped.",
     "stream_0": "A stream's entries (0 stands for its id). Only retention deletes them, once all groups have handled them.",

@@ -29,6 +29,16 @@ class Level(NamedTuple):
 
 
 @dataclass(slots=True, eq=False)
+class ProgressReport:
+    """One call of report_progress(). Each call makes a new object, so that another thread never reads half of one."""
+
+    done: int
+    total: int
+    message: str = field(repr=False)
+    stored: bool = False
+
+
+@dataclass(slots=True, eq=False)
 class Delivery:
     """
     One claim of a job by this process.
@@ -67,6 +77,7 @@ class Delivery:
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
     not_picked_up: Exception | None = None
     started_at: float = 0.0
+    progress: ProgressReport | None = None  # the latest report of this run
 
     @property
     def queue(self) -> str:

@@ -223,6 +223,10 @@ class QueueState(models.Model):
     queue = models.CharField(_("queue"), max_length=200, primary_key=True)
     paused_at = models.DateTimeField(_("paused at"), null=True)
     paused_by = models.CharField(_("paused by"), max_length=200, db_default="")
+    # A timed pause has its own columns and leaves `paused_at` NULL. A manual pause therefore never ends by itself, even if
+    # it was made by a release that does not know these columns.
+    timed_pause_at = models.DateTimeField(null=True)
+    paused_until = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "pgbus_queue_states"

@@ -24,6 +24,7 @@ from django_pgbus.tasks import cancelling, lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.progress import store_reports
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
 
@@ -185,6 +186,7 @@ class _InlineExecutor(Executor):
             cancelling.on_requested.remove(on_cancel_requested)
         if delivery.discard:
             lifecycle.discard([delivery.id])  # The job may have rolled back the request, which used its connection.
+        store_reports([delivery])
         match outcome:
             case HandBack():
                 lifecycle.hand_back([delivery.token])

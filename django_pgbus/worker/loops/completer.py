@@ -19,6 +19,7 @@ from django_pgbus.tasks.outcomes import EXPIRED, DeadLettered, Rescheduled, Succ
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.counting import Counter
+from django_pgbus.worker.loops.progress import ProgressWriter
 
 COLLECT_SECONDS: Final = 0.003
 WRITE_AT_ONCE_OUTCOMES: Final = 100  # this many outcomes are written without further collecting
@@ -49,6 +50,7 @@ class Completer(ConnectedLoop):
         self._collecting_since = 0.0
         self._tries = 0
         self._counter = Counter(beat)
+        self._progress = ProgressWriter(held)
         self.done = 0
         self.failed = 0
         self.superseded = 0
@@ -75,7 +77,10 @@ class Completer(ConnectedLoop):
         PIN_PLANS.hold()
 
     def work(self) -> float:
-        """Write the collected job outcomes, and the run statistics if they are due."""
+        """Write the collected job outcomes, and the run statistics and the jobs' progress if they are due."""
+        return min(self._write_outcomes(), self._progress.write_if_due())
+
+    def _write_outcomes(self) -> float:
         waiting = len(self._outcomes)
         if not waiting:
             return self._counter.write_if_due()
@@ -133,6 +138,8 @@ class Completer(ConnectedLoop):
         by_type: defaultdict[type, list[Any]] = defaultdict(list)
         for outcome in batch:
             by_type[type(outcome)].append(outcome)
+        # Write the last progress first, so that it can be read as soon as the job has finished.
+        self._progress.write([outcome.delivery for outcome in batch if outcome.delivery.progress is not None])
         self._write(Success, by_type[Success], lifecycle.succeed, overrides)
         self._write(Rescheduled, by_type[Rescheduled], lifecycle.put_off, overrides)
         self._write(DeadLettered, by_type[DeadLettered], lifecycle.give_up, overrides)

@@ -9,6 +9,7 @@ from django_pgbus.batches import sweeps as batches
 from django_pgbus.concurrency import sweeps as concurrency
 from django_pgbus.idempotency import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
+from django_pgbus.progress import store as progress
 from django_pgbus.queues import sweeps
 from django_pgbus.schedules import sweeps as schedules
 from django_pgbus.streams import sweeps as streams
@@ -44,6 +45,7 @@ SWEEPS: Final = (
     Sweep("delete unused semaphores", 300, tasks.SemaphoreReaper().forget, concurrency.MAX_ROWS // 2),
     Sweep("delete unused levels", 3600, sweeps.delete_unused_levels, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
+    Sweep("purge job progress", 300, progress.purge, progress.MAX_ROWS),
     Sweep("purge batches", 60, batches.purge_batches, batches.MAX_ROWS),
     Sweep("purge orphaned batch counts", 300, batches.purge_counts, batches.MAX_ROWS),
     Sweep("purge event claims", 60, idempotency.purge_claims, idempotency.MAX_ROWS),

@@ -1,0 +1,84 @@
+"""The SQL that stores, reads and purges the progress of jobs."""
+
+from django_pgbus.postgres.statement import Statement
+
+# Stores the reports of claims that still hold their job. A transactional job archives itself before its last report is
+# stored, so the claim that archived a job counts too. The job's row is not locked, and a newer claim can report between
+# the check and the write. The condition of the update keeps that newer report.
+STORE = Statement(
+    sql="""
+    INSERT INTO pgbus_progress AS progress (job_id, delivery, done, total, message, updated_at, check_at)
+    SELECT report.id, report.delivery, report.done, report.total, report.message, statement_timestamp(),
+           statement_timestamp() + %(retention)s::interval + interval '1 hour'
+    FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(done)s::bigint[],
+                %(totals)s::bigint[], %(messages)s::text[]) AS report (id, delivery, claimed_at, done, total, message)
+    WHERE EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS job
+              WHERE job.id = report.id
+                AND (job.delivery, job.claimed_at) = (report.delivery, to_timestamp(report.claimed_at / 1e6))
+                AND job.leased_until IS NOT NULL
+              OFFSET 0
+          )
+       OR EXISTS (
+              SELECT 1
+              FROM pgbus_archive AS job
+              WHERE job.id = report.id
+                AND (job.delivery, job.outcome) = (report.delivery, 'succeeded')
+              OFFSET 0
+          )
+    ON CONFLICT (job_id) DO UPDATE
+    SET delivery = excluded.delivery,
+        done = excluded.done,
+        total = excluded.total,
+        message = excluded.message,
+        updated_at = excluded.updated_at
+    WHERE progress.delivery <= excluded.delivery
+    """,
+    locks=("progress",),
+)
+
+# Reads the progress of running and finished jobs, if their latest claim reported it. A job that waits to run again has
+# none, because its next run starts from the beginning.
+READ = Statement(
+    sql="""
+    SELECT progress.job_id, progress.done, progress.total, progress.message, progress.updated_at
+    FROM pgbus_progress AS progress
+    WHERE progress.job_id = ANY (%(ids)s::bigint[])
+      AND progress.delivery = coalesce(
+          (SELECT delivery FROM pgbus_messages WHERE id = progress.job_id AND leased_until IS NOT NULL),
+          (SELECT delivery FROM pgbus_archive WHERE id = progress.job_id),
+          (SELECT delivery FROM pgbus_dead_letters WHERE id = progress.job_id)
+      )
+    """
+)
+
+# Checks the rows that are due. Deletes those that READ can no longer return, and postpones the others by a day, so that
+# long-lived jobs such as dead letters cannot fill every batch.
+PURGE = Statement(
+    sql="""
+    WITH due AS MATERIALIZED (
+        SELECT progress.job_id,
+               coalesce(
+                   (SELECT true FROM pgbus_archive WHERE id = progress.job_id),
+                   (SELECT true FROM pgbus_dead_letters WHERE id = progress.job_id),
+                   (SELECT true FROM pgbus_messages WHERE id = progress.job_id),
+                   false
+               ) AS is_readable
+        FROM pgbus_progress AS progress
+        WHERE progress.check_at <= statement_timestamp()
+        ORDER BY progress.check_at
+        LIMIT %(limit)s::int
+        FOR UPDATE OF progress SKIP LOCKED
+    ), postponed AS (
+        UPDATE pgbus_progress
+        SET check_at = statement_timestamp() + interval '1 day'
+        WHERE job_id = ANY (ARRAY(SELECT job_id FROM due WHERE is_readable))
+    ), deleted AS (
+        DELETE FROM pgbus_progress
+        WHERE job_id = ANY (ARRAY(SELECT job_id FROM due WHERE NOT is_readable))
+    )
+    SELECT count(*) AS checked FROM due
+    """,
+    locks=("progress",),
+)

@@ -1,0 +1,142 @@
+"""
+Wait for a job to finish.
+
+The functions poll. A notification for each finished job would slow down all jobs for the few that are awaited.
+"""
+
+# ruff: noqa: ASYNC109, ASYNC110  (both twins take `timeout`, and the database offers no event to await)
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Any, Final, ParamSpec, TypeVar, overload
+
+from asgiref.sync import sync_to_async
+from django.db import connections
+from django.db.transaction import TransactionManagementError
+
+from django_pgbus.conf import database
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import lifecycle, results
+from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.compat import (
+    DEFAULT_TASK_BACKEND_ALIAS,
+    AnyTaskResult,
+    TaskResult,
+    TaskResultDoesNotExist,
+    task_backends,
+)
+from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution.current import current_job
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+FIRST_PAUSE_SECONDS: Final = 0.01
+MAX_PAUSE_SECONDS: Final = 0.5
+PAUSE_GROWTH: Final = 1.5
+
+
+@overload
+def wait_for_result(result_or_id: TaskResult[P, R], timeout: float | timedelta) -> TaskResult[P, R]: ...
+@overload
+def wait_for_result(result_or_id: str | int, timeout: float | timedelta) -> AnyTaskResult: ...
+def wait_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | timedelta) -> AnyTaskResult:
+    """
+    Wait until a job has succeeded or finally failed, and return its result. The given result is left unchanged.
+
+    Raises TimeoutError after `timeout` (seconds or a timedelta), which does not affect the job, and
+    TaskResultDoesNotExist for an unknown job. Waiting for an unfinished job is refused inside a transaction
+    (TransactionManagementError) and inside a job (RuntimeError).
+    """
+    pauses = _pauses(result_or_id, timeout)
+    while (finished := _finished(result_or_id)) is None:
+        time.sleep(next(pauses))
+    return finished
+
+
+@overload
+async def await_for_result(result_or_id: TaskResult[P, R], timeout: float | timedelta) -> TaskResult[P, R]: ...
+@overload
+async def await_for_result(result_or_id: str | int, timeout: float | timedelta) -> AnyTaskResult: ...
+async def await_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | timedelta) -> AnyTaskResult:
+    """See wait_for_result(). No thread is occupied between the polls."""
+    pauses = _pauses(result_or_id, timeout)
+    while (finished := await sync_to_async(_finished, thread_sensitive=True)(result_or_id)) is None:
+        await asyncio.sleep(next(pauses))
+    return finished
+
+
+def _pauses(result_or_id: object, timeout: object) -> Iterator[float]:
+    """Check the arguments and return the pauses between polls. The iterator raises TimeoutError when time is up."""
+    if isinstance(result_or_id, bool) or not isinstance(result_or_id, (AnyTaskResult, str, int)):
+        raise TypeError(f"Expected a task result or its id, got {type(result_or_id).__name__}.")
+    seconds = _checked_timeout(timeout)
+    deadline = time.monotonic() + seconds
+
+    def growing() -> Iterator[float]:
+        pause = FIRST_PAUSE_SECONDS
+        while (left := deadline - time.monotonic()) > 0:
+            yield min(pause, left)
+            pause = min(pause * PAUSE_GROWTH, MAX_PAUSE_SECONDS)
+        raise TimeoutError(f"Job {getattr(result_or_id, 'id', result_or_id)} did not finish within {seconds:g} s.")
+
+    return growing()
+
+
+def _checked_timeout(timeout: object) -> float:
+    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise TypeError(f"timeout must be a number of seconds or a timedelta, got {type(timeout).__name__}.")
+    if not seconds >= 0:  # also true for NaN
+        raise ValueError(f"timeout must be 0 or more seconds, got {short_repr(timeout)}.")
+    return float(seconds)
+
+
+def _finished(result_or_id: AnyTaskResult | str | int) -> AnyTaskResult | None:
+    """Return the job's result if it has finished, otherwise None. Raise where waiting for it is refused."""
+    id: Any = result_or_id
+    alias = DEFAULT_TASK_BACKEND_ALIAS
+    if isinstance(result_or_id, AnyTaskResult):
+        if result_or_id.is_finished:
+            return result_or_id
+        id, alias = result_or_id.id, result_or_id.backend
+        if alias in task_backends.settings and not isinstance(task_backends[alias], PgbusBackend):
+            raise ValueError(
+                f"Cannot wait for a result of the backend {alias!r}: expected a PgbusBackend, "
+                f"got {type(task_backends[alias]).__name__}."
+            )
+    number = results.parsed_id(id)
+    found = None if number is None else lifecycle.find(number)
+    if found is None or found.topic is not None:
+        raise TaskResultDoesNotExist(id)
+    if found.finished_at is not None:
+        return results.stored(found, alias)
+    _refuse_inside_job()
+    _refuse_inside_transaction()
+    return None
+
+
+def _refuse_inside_job() -> None:
+    if current_job.get() is not None or ((running := scope.current()) is not None and not running.closed):
+        raise RuntimeError(
+            "A job cannot wait for another job: waiting jobs could occupy all threads, and leave none for the jobs that "
+            "they wait for. Enqueue the next step from the first job, or use a Batch with a callback."
+        )
+
+
+def _refuse_inside_transaction() -> None:
+    connection = connections[database()]
+    if any(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
+        raise TransactionManagementError(
+            "Cannot wait for a job in a test that runs inside a transaction, because no worker can see the job. "
+            "Run it with django_pgbus.testing.run_enqueued(), which returns the results."
+        )
+    if connection.in_atomic_block or not connection.get_autocommit():
+        raise TransactionManagementError(
+            "Cannot wait for a job inside a transaction, because workers see a job only after the commit. Wait after "
+            "the atomic() block. With ATOMIC_REQUESTS, decorate the view with transaction.non_atomic_requests."
+        )
