@@ -25,7 +25,7 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import tracing
-from django_pgbus.tasks.payload import encode_value
+from django_pgbus.tasks.payload import encode_typed, encode_value
 from django_pgbus.tasks.policy import checked_priority
 
 MAX_EVENTS_PER_STATEMENT: Final = 500
@@ -196,7 +196,12 @@ def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], op
 
 
 def _checked(topic: Any, payload: Any) -> tuple[str, str]:
-    return check_topic(topic), encode_value(payload, "payload", "The payload takes")
+    return check_topic(topic), encode_payload(payload)
+
+
+def encode_payload(payload: Any) -> str:
+    """Return the JSON that follows `"payload":` in a stored event, including the "types" member if it needs one."""
+    return encode_typed(payload, "payload", "The payload takes", ',"types":')
 
 
 def _checked_pair(index: int, pair: Any) -> tuple[str, str]:

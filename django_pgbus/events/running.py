@@ -18,6 +18,7 @@ from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution.runnable import Call, Runnable, loaders
 from django_pgbus.tasks.masking import without
 from django_pgbus.tasks.redaction.payload_keys import secrets_in
+from django_pgbus.tasks.restoring import TYPES, restore
 
 
 class RunnableHandler(Runnable):
@@ -77,12 +78,23 @@ def event_of(delivery: Delivery) -> Event:
     )
 
 
-def decode_event(text: str) -> tuple[Any, Mapping[str, Any]]:
-    """Decode a stored event into its payload and headers, or raise InvalidPayload."""
-    match payload.decode_value(text):
+def decode_event(text: str, *, typed: bool = True) -> tuple[Any, Mapping[str, Any]]:
+    """Decode a stored event into its payload and headers, or raise InvalidPayload. See `payload.decode` for `typed`."""
+    document = payload.decode_value(text)
+    if isinstance(document, dict) and TYPES in document and typed:
+        restore(document, document[TYPES])
+    match document:
         case {"payload": body, "headers": dict(headers)}:
             return body, headers
     raise InvalidPayload('The stored event is malformed: expected the form {"payload": ..., "headers": {...}}.')
+
+
+def decode_event_leniently(text: str) -> tuple[Any, Mapping[str, Any]]:
+    """Like `decode_event`, but leave typed values as text if they cannot be restored. Never use this to call a handler."""
+    try:
+        return decode_event(text)
+    except InvalidPayload:
+        return decode_event(text, typed=False)
 
 
 loaders.handler = RunnableHandler

@@ -20,7 +20,7 @@ from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
-from django_pgbus.tasks.payload import decode
+from django_pgbus.tasks.payload import decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction.secret_keys import masked_key
 from django_pgbus.uniqueness.stats import LockStats
@@ -99,7 +99,7 @@ def _columns(ids: Collection[int], *columns: str) -> list[Any]:
 
 def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
     try:
-        return secrets_of(task, *decode(payload))
+        return secrets_of(task, *decode_leniently(payload))
     except InvalidPayload:
         return None
 

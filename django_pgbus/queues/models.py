@@ -171,6 +171,8 @@ class Archived(Work):
 
     outcome = models.CharField(_("outcome"), max_length=20, choices=Outcome)
     result = JsonDocument(_("result"), null=True)
+    # The places of typed values in `result`. A result is a bare JSON value, so it has no room for them itself.
+    result_types = JsonDocument(_("result types"), null=True)
     note = models.TextField(_("note"), db_default="")
     worker = models.UUIDField(_("worker"), null=True)
     started_at = models.DateTimeField(_("started at"), null=True)

@@ -282,7 +282,7 @@ def _skips_of(due: _Due) -> list[Skip]:
 def _scrubber(task: AnyTask, stored: StoredSchedule) -> Scrub | None:
     """Return a function that masks the schedule's sensitive arguments in an error."""
     try:
-        args, kwargs = payload.decode(stored.definition.payload)
+        args, kwargs = payload.decode_leniently(stored.definition.payload)
     except InvalidPayload:
         return None
     return lambda text: scrubbed(text, task, args, kwargs)

@@ -19,6 +19,8 @@ from dataclasses import is_dataclass
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
+from django_pgbus.tasks.kinds import TYPED, to_text
+from django_pgbus.tasks.restoring import KEYS
 
 # The deepest nesting allowed. It is the same as in Ruby's JSON parser, and far below the recursion limits of Python and
 # PostgreSQL.
@@ -32,15 +34,20 @@ class _InvalidValue(Exception):
     def __init__(self, problem: str, remedy: str, *, error: type[InvalidPayload] = InvalidPayload) -> None:
         super().__init__(problem)
         self.problem, self.remedy, self.error = problem, remedy, error
-        self.path: list[str] = []
 
 
-def to_json_types(value: Any, name: str) -> Any:
-    """Return `value` as lists, dicts, strings, numbers, booleans and None. Error paths start with `name`."""
+def to_json_types(value: Any, name: str, types: list[Any] | None = None) -> Any:
+    """
+    Return `value` as lists, dicts, strings, numbers, booleans and None. Paths start with `name`.
+
+    If `types` is a list, typed values and keys become strings, and their entries (see `restoring.py`) are appended to it.
+    Otherwise they are rejected, and so are bytes.
+    """
+    walk = _Walk(name, types)
     try:
-        return _plain(value, [])
+        return _plain(value, walk)
     except _InvalidValue as invalid:
-        path = name + "".join(_shortened(invalid.path[::-1]))
+        path = name + "".join(_shortened([_subscript(step) for step in walk.path[1:]]))
         raise invalid.error(f"{path} {invalid.problem}. {invalid.remedy}", path=path) from None
 
 
@@ -59,8 +66,17 @@ def deeper_than(limit: int, value: Any) -> bool:
     return True
 
 
-def _plain(value: Any, ancestors: list[int]) -> Any:
-    """Convert one value recursively. `ancestors` has the id() of each enclosing container, to check cycles and depth."""
+class _Walk:
+    """The state of one conversion. `types` is None where typed values are not allowed."""
+
+    def __init__(self, root: str, types: list[Any] | None) -> None:
+        self.path: list[str | int] = [root]
+        self.ancestors: list[int] = []  # the id() of each enclosing container, to check cycles and depth
+        self.types = types
+
+
+def _plain(value: Any, walk: _Walk) -> Any:
+    """Convert one value recursively."""
     if value is None or value is True or value is False:
         return value
     if isinstance(value, str):
@@ -72,47 +88,86 @@ def _plain(value: Any, ancestors: list[int]) -> Any:
             raise _InvalidValue(f"is {float(value)!r}, which is not JSON serializable", "Pass None, or leave it out.")
         return float(value)
     if isinstance(value, Mapping) or (isinstance(value, Sequence) and not isinstance(value, _BYTES)):
+        ancestors = walk.ancestors
         if id(value) in ancestors:
             raise _InvalidValue("contains itself", "Pass a value without cycles.")
         if len(ancestors) >= MAX_DEPTH:
             raise _InvalidValue(f"is more than {MAX_DEPTH} levels deep", "Flatten it, or store it and pass its key.")
         ancestors.append(id(value))
-        plain = _dict(value, ancestors) if isinstance(value, Mapping) else _list(value, ancestors)
+        plain = _dict(value, walk) if isinstance(value, Mapping) else _list(value, walk)
         ancestors.pop()
         return plain
+    if walk.types is not None and isinstance(value, bytes):
+        return _string(_decoded(value, "is"), "contains")
+    if walk.types is not None and isinstance(value, TYPED):
+        text, kind = _typed(value)
+        walk.types.append([walk.path.copy(), kind])
+        return text
     raise _InvalidValue(
         f"is {_type_with_article(value)}, which is not JSON serializable", _remedy_for(value), error=InvalidPayloadType
     )
 
 
-def _list(value: Iterable[Any], ancestors: list[int]) -> list[Any]:
-    plain = []
+def _list(value: Iterable[Any], walk: _Walk) -> list[Any]:
+    plain, path = [], walk.path
     for index, part in enumerate(value):
-        try:
-            plain.append(_plain(part, ancestors))
-        except _InvalidValue as invalid:
-            invalid.path.append(f"[{index}]")
-            raise
+        path.append(index)
+        plain.append(_plain(part, walk))
+        path.pop()
     return plain
 
 
-def _dict(value: Mapping[Any, Any], ancestors: list[int]) -> dict[str, Any]:
-    plain = {}
+def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
+    plain, kinds, path = {}, {}, walk.path
     for key, part in value.items():
-        if not isinstance(key, str):
-            shown = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
-            raise _InvalidValue(
-                f"has {shown} of type {type(key).__name__}, but JSON keys must be strings",
-                "Convert it with str(key), and expect a string when you read it.",
-                error=InvalidPayloadType,
-            )
-        name = _string(key, "has a key with")
-        try:
-            plain[name] = _plain(part, ancestors)
-        except _InvalidValue as invalid:
-            invalid.path.append(f"[{name if len(name) <= 60 else name[:57] + '...'!r}]")
-            raise
+        text, kind = (key, "str") if isinstance(key, str) else _key(key, walk)
+        name = _string(text, "has a key with")
+        if name in plain:
+            raise _InvalidValue("has two keys with the same text, such as 1 and '1'", "Use keys of one type.")
+        if kind != "str":
+            kinds[name] = kind
+        path.append(name)
+        plain[name] = _plain(part, walk)
+        path.pop()
+    if kinds and walk.types is not None:
+        uniform = len(kinds) == len(plain) and len(set(kinds.values())) == 1
+        walk.types.append([path.copy(), KEYS, next(iter(kinds.values())) if uniform else kinds])
     return plain
+
+
+def _key(key: Any, walk: _Walk) -> tuple[str, str]:
+    """Return the text and the kind of a dict key that is not a string."""
+    if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
+        if isinstance(key, bytes):
+            return _decoded(key, "has a key that is"), "str"
+        if key is None or isinstance(key, (int, float)):
+            return to_text(_plain(key, walk))
+        if isinstance(key, TYPED):
+            return _typed(key)
+    shown = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
+    raise _InvalidValue(
+        f"has {shown} of type {type(key).__name__}, but JSON keys must be strings",
+        "Convert it with str(key), and expect a string when you read it.",
+        error=InvalidPayloadType,
+    )
+
+
+def _typed(value: Any) -> tuple[str, str]:
+    if isinstance(value, datetime.date) and value != value:  # pandas.NaT would be stored as the year 1.
+        raise _InvalidValue(f"is {_type_with_article(value)}, which is not a valid date", "Pass None, or leave it out.")
+    return to_text(value)
+
+
+def _decoded(value: bytes, verb: str) -> str:
+    """Return bytes as a string, as Django's own backends do."""
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        raise _InvalidValue(
+            f"{verb} a bytes value that is not valid UTF-8",
+            "Pass base64.b64encode(value).decode().",
+            error=InvalidPayloadType,
+        ) from None
 
 
 def _string(value: str, contains: str) -> str:
@@ -135,6 +190,10 @@ def _integer(value: int) -> int:
     except ValueError:  # The integer exceeds sys.get_int_max_str_digits(), so the worker could not parse it either.
         raise _InvalidValue("is an integer with too many digits for Python to serialize", "Pass hex(value).") from None
     return int(value)
+
+
+def _subscript(step: str | int) -> str:
+    return f"[{step if isinstance(step, int) or len(step) <= 60 else step[:57] + '...'!r}]"
 
 
 def _shortened(path: list[str]) -> list[str]:

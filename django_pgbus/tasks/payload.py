@@ -3,7 +3,10 @@ Encode and decode a job's arguments and return value as JSON.
 
 An accepted value decodes to what was passed in, on every PostgreSQL version and with or without orjson. Other values are
 rejected before any SQL, because an error in PostgreSQL would abort the caller's transaction. As in Django's own backends,
-other sequences become lists and other mappings become dicts. Bytes are rejected, since JSON would turn them into strings.
+other sequences become lists and other mappings become dicts.
+
+Arguments, results and event payloads may also contain typed values (`kinds.py`), which are stored as text and listed
+beside the data (`restoring.py`), and UTF-8 bytes, which become strings. `encode_value` accepts only plain JSON.
 
 The fast path encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` walk the value in
 Python, to convert it or to find the invalid part.
@@ -15,12 +18,13 @@ import json
 from collections.abc import Mapping, Sequence
 from importlib import import_module
 from importlib.util import find_spec
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.normalize import MAX_DEPTH, deeper_than, to_json_types
+from django_pgbus.tasks.restoring import TYPES, restore
 
 orjson: Any = import_module("orjson") if find_spec("orjson") else None
 _STRICT = orjson and (
@@ -32,6 +36,10 @@ _decode = json.JSONDecoder().raw_decode
 
 # The errors that a JSON library raises for an invalid value. `to_json_types` then finds the exact cause.
 _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
+
+# Separates a return value from its types on the way to and from the archive, which has a column for each. The JSON that
+# is written here never contains a raw newline.
+RESULT_SEPARATOR: Final = "\n"
 
 
 class Payload(NamedTuple):
@@ -50,20 +58,48 @@ def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
 def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     """Return the arguments as a `Payload`, or raise InvalidPayload naming the argument that cannot be stored."""
     document = {"args": list(args), "kwargs": kwargs}
-    raw, decoded = _fast(document) or _round_trip({name: to_json_types(part, name) for name, part in document.items()})
+    if (fast := _fast(document)) is None:
+        return _prepare_slowly(document)
+    raw, decoded = fast
     if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
         raise _too_large("The arguments take", raw, decoded)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
 
 
-def decode(text: str) -> tuple[list[Any], dict[str, Any]]:
-    """Return the stored (args, kwargs). Raises InvalidPayload if they cannot be decoded."""
+def _prepare_slowly(document: dict[str, Any]) -> Payload:
+    types: list[Any] = []
+    plain = {name: to_json_types(part, name, types) for name, part in document.items()}
+    if types:
+        plain[TYPES] = _bounded(types, "The arguments take", "")
+    raw, decoded = _round_trip(plain)
+    if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
+        raise _too_large("The arguments take", raw, decoded)
+    restore(decoded, types)
+    return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
+
+
+def decode(text: str, *, typed: bool = True) -> tuple[list[Any], dict[str, Any]]:
+    """
+    Return the stored (args, kwargs). Raises InvalidPayload if they cannot be decoded.
+
+    With `typed=False`, typed values stay the text that they are stored as, so the result can be shown as JSON.
+    """
     document = decode_value(text)
     if isinstance(document, dict):  # A `match` statement would take three times as long.
+        if TYPES in document and typed:
+            restore(document, document[TYPES])
         args, kwargs = document.get("args"), document.get("kwargs")
         if isinstance(args, list) and isinstance(kwargs, dict):
             return args, kwargs
     raise InvalidPayload('The stored arguments do not have the shape {"args": [...], "kwargs": {...}}.')
+
+
+def decode_leniently(text: str) -> tuple[list[Any], dict[str, Any]]:
+    """Like `decode`, but leave typed values as text if they cannot be restored. Never use this to call a task."""
+    try:
+        return decode(text)
+    except InvalidPayload:
+        return decode(text, typed=False)
 
 
 def decode_value(text: str) -> Any:
@@ -76,10 +112,28 @@ def decode_value(text: str) -> Any:
 
 
 def encode_result(value: Any) -> str:
-    """Return a task's return value as JSON, or raise InvalidPayload naming the part that cannot be stored."""
+    """
+    Return a task's return value as JSON, or raise InvalidPayload naming the part that cannot be stored.
+
+    If it contains typed values, RESULT_SEPARATOR and their types follow.
+    """
     if value is None:  # the common case
         return "null"
-    return encode_value(value, "result", "The return value takes")
+    return encode_typed(value, "result", "The return value takes", RESULT_SEPARATOR)
+
+
+def encode_typed(value: Any, name: str, takes: str, separator: str) -> str:
+    """Like `encode_value`, but accept typed values. If there are any, append `separator` and their types as JSON."""
+    if fast := _fast(value):
+        raw = fast[0]
+    else:
+        types: list[Any] = []
+        raw, _ = _round_trip(to_json_types(value, name, types))
+        if types:
+            raw += separator.encode() + _round_trip(_bounded(types, takes, name))[0]
+    if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
+        raise _too_large(takes, raw, {}, name)
+    return raw.decode()
 
 
 def encode_value(value: Any, name: str, takes: str) -> str:
@@ -95,13 +149,38 @@ def encode_value(value: Any, name: str, takes: str) -> str:
 
 
 def decode_result(text: str | None) -> Any:
-    """Return the stored return value, or None if it is missing or cannot be decoded."""
+    """
+    Return the value that `encode_result` stored, or None if it is missing or cannot be decoded.
+
+    Typed values stay text if they cannot be restored.
+    """
     if text is None:
         return None
     try:
         return _read(text)
     except _JSON_ERRORS:
+        plain, _, types = text.rpartition(RESULT_SEPARATOR)
+    try:
+        document = {"result": _read(plain)}
+    except _JSON_ERRORS:
         return None
+    try:
+        restore(document, _read(types))
+    except _JSON_ERRORS:  # InvalidPayload is a ValueError.
+        return _read(plain)
+    return document["result"]
+
+
+def _bounded(types: list[Any], takes: str, name: str) -> list[Any]:
+    """Reject oversized types before they are encoded. Paths repeat their keys, so they can far exceed the data."""
+    limit = get_settings().MAX_PAYLOAD_BYTES
+    if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > limit:
+        raise InvalidPayload(
+            f"{takes} more than the {limit:,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows, counting the paths of "
+            f"{len(types):,} typed values. Store the data and pass its key.",
+            path=name,
+        )
+    return types
 
 
 def _fast(value: Any) -> tuple[bytes, Any] | None:

@@ -24,7 +24,7 @@ from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.missing import missing_task
 from django_pgbus.tasks.outcomes import EXPIRED, Enqueued
-from django_pgbus.tasks.payload import Payload, decode, decode_result
+from django_pgbus.tasks.payload import Payload, decode_leniently, decode_result
 from django_pgbus.tasks.task import changed, with_options
 
 STATUS: Final = {
@@ -103,7 +103,7 @@ def _task_error(error: Exception) -> TaskError:
 def stored(found: Any, alias: str) -> AnyTaskResult:
     """Return the result for a row from `lifecycle.find`. `alias` names the backend that looked it up."""
     try:
-        args, kwargs = decode(found.payload)
+        args, kwargs = decode_leniently(found.payload)
     except InvalidPayload:
         args, kwargs = [], {}
     past = history(found.errors)

@@ -33,7 +33,8 @@ FIND = Statement(
     UNION ALL
     SELECT archived.outcome, archived.id, archived.queue, archived.priority, archived.task, archived.backend,
            archived.payload::text, archived.delivery, archived.attempts, archived.enqueued_at,
-           archived.started_at, archived.finished_at, archived.errors::text, archived.result::text,
+           archived.started_at, archived.finished_at, archived.errors::text,
+           archived.result::text || coalesce(chr(10) || archived.result_types::text, ''),
            archived.worker, archived.note, archived.constraints::text, archived.batch_id,
            archived.event_id, archived.topic
     FROM pgbus_archive AS archived

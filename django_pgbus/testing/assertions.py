@@ -44,7 +44,7 @@ def assert_enqueued(
     """
     Assert that a job of `task` is waiting to run, and return the task results of the matching jobs.
 
-    `args` and `kwargs` are compared after a JSON round trip, so tuples equal lists. A filter that is None matches every
+    `args` and `kwargs` are compared as the task receives them, so tuples equal lists. A filter that is None matches every
     job. `count` is the exact number of matches to expect. By default, at least one job must match.
     """
     found = _matching(task, args, kwargs, queue)

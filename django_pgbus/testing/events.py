@@ -13,13 +13,13 @@ from django_pgbus.conf import ANY_EVENT_QUEUE
 from django_pgbus.events import handlers, subscriptions
 from django_pgbus.events.event import Event
 from django_pgbus.events.handlers import Handler, event_queue
-from django_pgbus.events.running import decode_event, event_of
+from django_pgbus.events.publishing import encode_payload
+from django_pgbus.events.running import decode_event, decode_event_leniently, event_of
 from django_pgbus.events.topics import compiled, matches
 from django_pgbus.queues.message import Delivery
 from django_pgbus.streams.consuming.running import entry_in
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks.execution.runnable import kind_of
-from django_pgbus.tasks.payload import decode_value, encode_value
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
 from django_pgbus.testing.formatting import times_of
@@ -93,7 +93,7 @@ def published(pattern: str = "#") -> list[Event]:
     found: dict[Any, Event] = {}
     for row in sql.PUBLISHED.rows():
         if row.event_id not in found and matches(pattern, row.topic):
-            body, headers = decode_event(row.payload)
+            body, headers = decode_event_leniently(row.payload)
             found[row.event_id] = Event(
                 id=row.event_id,
                 topic=row.topic,
@@ -109,7 +109,7 @@ def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None
     """
     Assert that an event with a matching topic was published, and return the matching events.
 
-    `payload` is compared after a JSON round trip. If it is omitted, any payload matches, and events without subscribers
+    `payload` is compared as a handler receives it. If omitted, any payload matches, and events without subscribers
     count too. `count` is the exact number of matches to expect. By default, at least one event must match.
     """
     found, unrouted = _matching(pattern, payload)
@@ -183,7 +183,7 @@ def _matching(pattern: str, payload: Any) -> tuple[list[Event], int]:
     events = published(pattern)
     if payload is ANYTHING:
         return events, sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
-    wanted = decode_value(encode_value(payload, "payload", "The payload takes"))
+    wanted, _ = decode_event(f'{{"payload":{encode_payload(payload)},"headers":{{}}}}')
     return [event for event in events if event.payload == wanted], 0
 
 

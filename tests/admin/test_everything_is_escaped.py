@@ -66,6 +66,7 @@ DOCUMENTS: Final = {
     "declared_by": [EVIL],
     "skips": [{"first": "2026-01-01T00:00Z", "last": "2026-01-01T00:00Z", "count": 1, "reason": EVIL}],
     "result": {EVIL: EVIL},
+    "result_types": [[["result", EVIL], EVIL]],
 }
 KEYS: Final = ("key", "name")  # of what constrains a job
 

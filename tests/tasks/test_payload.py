@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import datetime
-import decimal
 import enum
 import json
 import math
 import pathlib
 import sys
-import uuid
 from collections import OrderedDict, UserDict, deque, namedtuple
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -147,17 +144,10 @@ def refusal(args=(), kwargs=None) -> InvalidPayload:
     [
         ({1, 2}, "is a set", "list(value)"),
         (frozenset(), "is a frozenset", "sorted(value)"),
-        (datetime.datetime(2026, 1, 1), "is a datetime", "datetime.fromisoformat()"),
-        (datetime.date(2026, 1, 1), "is a date", "date.fromisoformat()"),
-        (datetime.time(1), "is a time", "value.isoformat()"),
-        (datetime.timedelta(1), "is a timedelta", "total_seconds()"),
-        (decimal.Decimal("1.10"), "is a Decimal", "str(value)"),
-        (uuid.UUID(int=0), "is an UUID", "UUID()"),
         (pathlib.PurePosixPath("/"), "is a PurePosixPath", "str(value)"),
         (User(pk=1), "is an User", "value.pk"),
         (User.objects.none(), "is a QuerySet", "values_list"),
         (gettext_lazy("Save"), "is a __proxy__", "str(value)"),
-        (b"text", "is a bytes", "value.decode()"),
         (bytearray(b"x"), "is a bytearray", "base64"),
         (memoryview(b"x"), "is a memoryview", "base64"),
         (enum.Enum("E", "A").A, "is an E", "value.value"),
@@ -200,8 +190,8 @@ def test_texts_that_postgresql_cannot_store_are_refused(writer, name):
     str(error).encode()  # and the message itself can be logged anywhere
 
 
-@pytest.mark.parametrize("key", [1, None, True, 1.5, (1, 2), Order])
-def test_keys_that_are_no_texts_are_refused(writer, key):
+@pytest.mark.parametrize("key", [frozenset(), 1j, (1, 2), Order])
+def test_keys_without_a_stored_form_are_refused(writer, key):
     error = refusal([{"a": {key: 1}}])
     assert error.path == "args[0]['a']"
     assert f"of type {type(key).__name__}" in str(error)
@@ -259,7 +249,13 @@ def test_size_is_bounded_and_the_largest_argument_named(writer, settings):
 
 def test_messages_hold_no_value(writer):
     secret = "hunter2"
-    for value in ({secret}, secret + "\x00", [secret, secret.encode()], {secret: {1: secret}}, {(secret,): 1}):
+    for value in (
+        {secret},
+        secret + "\x00",
+        [secret, secret.encode() + b"\xff"],
+        {secret: {1j: secret}},
+        {(secret,): 1},
+    ):
         error = refusal([value])
         assert secret not in str(error).replace(f"[{secret!r}]", "")  # a key is a place
 
@@ -272,8 +268,8 @@ def test_long_keys_are_cut(writer):
 
 
 def test_a_result_that_cannot_be_stored_is_named(writer, settings):
-    with pytest.raises(InvalidPayloadType, match=r"^result\['when'\] is a datetime"):
-        encode_result({"when": datetime.datetime(2026, 1, 1)})
+    with pytest.raises(InvalidPayloadType, match=r"^result\['when'\] is a set"):
+        encode_result({"when": {2026}})
     with pytest.raises(InvalidPayload, match=r"^result is nan"):
         encode_result(math.nan)
     settings.PGBUS = {"MAX_PAYLOAD_BYTES": 10}

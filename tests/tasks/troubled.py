@@ -9,7 +9,6 @@ import logging
 import os
 import signal
 import time
-import uuid
 from collections.abc import Mapping
 from logging.handlers import MemoryHandler
 
@@ -31,7 +30,7 @@ class BrokenMapping(Mapping):
 
 
 VALUES = {
-    "uuid": uuid.uuid4,
+    "set": set,
     "large": lambda: "x" * 3_000_000,
     "deep": lambda: functools.reduce(lambda inner, _: [inner], range(5000), []),
     "nul": lambda: "a\x00b",

@@ -36,7 +36,7 @@ SKIP_REASONS: Final[dict[str, Text]] = {
 def payload(stored: str, handler: Handler | None) -> str:
     """Return the payload with the values of sensitive keys masked."""
     try:
-        body, _headers = running.decode_event(stored)
+        body, _headers = running.decode_event(stored, typed=False)
         return pretty(mask_all_values(body) if handler is None else masked(body, handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
         return _unreadable(stored, handler)
@@ -45,7 +45,7 @@ def payload(stored: str, handler: Handler | None) -> str:
 def headers(stored: str, handler: Handler | None) -> str:
     """Return the headers with sensitive values masked, or "" if there are none."""
     try:
-        _body, carried = running.decode_event(stored)
+        _body, carried = running.decode_event(stored, typed=False)
         if not carried:
             return ""
         if handler is None:
@@ -99,7 +99,7 @@ def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:
         # No sensitive keys are known, so show the text as stored. The worker masked secrets before storing it.
         return text
     try:
-        body, carried = running.decode_event(stored)
+        body, carried = running.decode_event_leniently(stored)
         return without(text, secrets_in([body, carried], handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
         return MASK

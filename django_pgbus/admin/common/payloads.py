@@ -26,7 +26,7 @@ from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
-from django_pgbus.tasks.payload import decode
+from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.redaction.scrubbing import Scrubber
@@ -53,7 +53,7 @@ def arguments(payload: str, task: AnyTask | None) -> str:
     if task is None:
         return MASK
     try:
-        args, kwargs = decode(payload)
+        args, kwargs = decode(payload, typed=False)
         shown = masked(task, args, kwargs)
     except (InvalidPayload, TypeError, ValueError):
         # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
@@ -103,7 +103,7 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
     if task is None:
         return MASK
     try:
-        args, kwargs = decode(payload)
+        args, kwargs = decode_leniently(payload)
     except (InvalidPayload, TypeError, ValueError):
         if policy_of(task).sensitive:
             return MASK
@@ -175,7 +175,7 @@ def _scrubber(payload: str, task: AnyTask | None) -> Callable[[str], str]:
         # No sensitive arguments are known, so leave tracebacks as stored. The worker masked secrets before storing them.
         return str
     try:
-        return Scrubber(secrets_of(task, *decode(payload)))
+        return Scrubber(secrets_of(task, *decode_leniently(payload)))
     except (InvalidPayload, TypeError, ValueError):
         return lambda text: MASK
 

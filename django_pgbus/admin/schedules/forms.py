@@ -10,6 +10,7 @@ from django.conf import settings
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.admin.schedules.typed_arguments import with_types_of
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.schedules import definition, jobs, store
@@ -114,24 +115,27 @@ class ScheduleForm(forms.Form):
             return
         task = task_at(schedule.task)
         assert task is not None  # why_not_editable() has checked that the task can be imported.
-        shown_args, shown_kwargs = masked(task, args, kwargs)
+        plain = payload.decode(schedule.payload, typed=False)
+        shown_args, shown_kwargs = masked(task, *plain)
         self._stored, self._shown = {"args": args, "kwargs": kwargs}, {"args": shown_args, "kwargs": shown_kwargs}
-        self.has_secrets = self._stored != self._shown
+        self.has_secrets = (shown_args, shown_kwargs) != plain
         for name, value in self._shown.items():
             # Replace lone surrogates, which cannot be encoded as UTF-8, with backslash escapes. The result is valid
             # JSON.
             self.initial[name] = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace").decode()
 
     def clean_args(self) -> list[Any]:
-        """Return the positional arguments, with masks replaced by the stored values."""
+        """Return the positional arguments, with masks replaced by the stored values and typed values restored."""
         args = self._parse("args", list, gettext("Enter a JSON array."))
         shown = dict(enumerate(self._shown["args"]))
-        return [self._unmask("args", index, value, shown) for index, value in enumerate(args)]
+        edited = [self._unmask("args", index, value, shown) for index, value in enumerate(args)]
+        return list(with_types_of(self._stored["args"], edited))
 
     def clean_kwargs(self) -> dict[str, Any]:
-        """Return the keyword arguments, with masks replaced by the stored values."""
+        """Return the keyword arguments, with masks replaced by the stored values and typed values restored."""
         kwargs = self._parse("kwargs", dict, gettext("Enter a JSON object."))
-        return {name: self._unmask("kwargs", name, value, self._shown["kwargs"]) for name, value in kwargs.items()}
+        edited = {name: self._unmask("kwargs", name, value, self._shown["kwargs"]) for name, value in kwargs.items()}
+        return dict(with_types_of(self._stored["kwargs"], edited))
 
     def _parse(self, field: str, kind: type, message: str) -> Any:
         text = self.cleaned_data[field]

@@ -28,7 +28,7 @@ from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK as MASK
 from django_pgbus.tasks.masking import masked, secrets_of, value_without, without
-from django_pgbus.tasks.payload import decode
+from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction.payload_keys import masked as masked_keys
 from django_pgbus.tasks.redaction.payload_keys import secrets_in
@@ -130,8 +130,8 @@ def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | No
     if task is None:
         return _hidden(result, errors)
     try:
-        args, kwargs = decode(payload)
-        shown = masked(task, args, kwargs)
+        args, kwargs = decode_leniently(payload)
+        shown = masked(task, *decode(payload, typed=False))
     except UNREADABLE:  # The payload cannot be decoded, so its sensitive parts cannot be located.
         return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
     scrub = Scrubber(secrets_of(task, args, kwargs))
@@ -148,9 +148,9 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> JobConten
         return _hidden(None, errors)
     hidden = handler.policy.sensitive
     try:
-        body, headers = running.decode_event(payload)
+        body, headers = running.decode_event(payload, typed=False)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
-        secrets = secrets_in(body, hidden) + secrets_in(dict(headers), hidden)
+        secrets = secrets_in(list(running.decode_event_leniently(payload)), hidden)
     except UNREADABLE:
         return _hidden(None, errors) if hidden else _as_stored(payload, None, errors)
     return JobContent(
@@ -163,7 +163,7 @@ def of_event(payload: str, errors: Any, *, handler: Handler | None) -> JobConten
 def published(payload: str, hidden: tuple[str, ...]) -> str:
     """Return an event's payload and headers as JSON, with the values of the `hidden` keys masked."""
     try:
-        body, headers = running.decode_event(payload)
+        body, headers = running.decode_event(payload, typed=False)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
     except UNREADABLE:
         return MASK if hidden else formatting.safe_text(payload)

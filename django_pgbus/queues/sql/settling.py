@@ -4,7 +4,7 @@ from django_pgbus.postgres import Statement
 
 # Archives jobs that succeeded. The arrays are sorted by id and each row is found through the primary key, so rows are
 # locked in ascending order. A worker that has lost a job cannot archive it: the delivery number and claim time must
-# match, and the job must still be leased.
+# match, and the job must still be leased. A result's second line, if any, holds its types (payload.RESULT_SEPARATOR).
 SUCCEED = Statement(
     sql="""
     WITH done AS (
@@ -21,11 +21,11 @@ SUCCEED = Statement(
                   message.worker, message.discard_requested, outcome.result, outcome.ran_for, outcome.ended_ago
     )
     INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome, result, note, worker,
-                               started_at, finished_at)
+                               constraints, batch_id, event_id, topic, enqueued_at, outcome, result, result_types, note,
+                               worker, started_at, finished_at)
     SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
            event_id, topic, enqueued_at,
-           'succeeded', result::json,
+           'succeeded', split_part(result, chr(10), 1)::json, nullif(split_part(result, chr(10), 2), '')::json,
            CASE WHEN discard_requested THEN 'The discard came too late.' ELSE '' END,
            worker,
            statement_timestamp() - make_interval(secs => ended_ago + ran_for),

@@ -13,8 +13,12 @@ import json
 import re
 import string
 from collections.abc import Iterable, Iterator
+from datetime import date, time, timedelta
 from typing import Any, Final
 from urllib.parse import quote, unquote, unquote_plus
+from uuid import UUID
+
+from django_pgbus.tasks.kinds import to_text
 
 MASK: Final = "********"
 
@@ -30,7 +34,7 @@ _HEX: Final = re.compile(r"[0-9A-Fa-f]{8,}")
 
 
 class Scrubber:
-    """A reusable function that masks every string and number found in `secrets`, which are JSON values."""
+    """A reusable function that masks every string and number found in `secrets`, which are decoded arguments."""
 
     def __init__(self, secrets: Iterable[Any]) -> None:
         self._pieces: dict[str, tuple[str, int]] = {}  # maps a piece to its secret and its offset in that secret
@@ -116,7 +120,7 @@ class Scrubber:
 
 
 def strings_in(value: Any) -> Iterator[str]:
-    """Yield the strings and numbers inside a JSON value, as strings. Dict keys are not treated as secrets."""
+    """Yield the strings, numbers and typed values inside a value, as strings. Dict keys are not treated as secrets."""
     pending = [value]
     while pending:
         match one := pending.pop():
@@ -126,6 +130,10 @@ def strings_in(value: Any) -> Iterator[str]:
                 pending += one
             case bool() | None:
                 pass
+            case UUID():
+                yield from (str(one), one.hex)
+            case date() | time() | timedelta():
+                yield from (to_text(one)[0], str(one), repr(one))
             case _:
                 yield one if isinstance(one, str) else str(one)
 

@@ -1,0 +1,43 @@
+"""Keep the types of a schedule's arguments, such as UUID and Decimal, while they are edited as JSON text."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django import forms
+from django.utils.translation import gettext
+
+from django_pgbus.tasks.kinds import PARSE_ERRORS, TYPED, from_text, to_text
+
+
+def with_types_of(stored: Any, edited: Any) -> Any:
+    """
+    Return `edited`, with each text converted to the type that `stored` has at the same place.
+
+    Raises ValidationError if a text is not valid for its type. Values at new places stay plain JSON.
+    """
+    if edited is stored or edited is None:  # The form has already replaced masks with the stored values.
+        return edited
+    if isinstance(stored, TYPED):
+        return _parsed(edited, stored)
+    if isinstance(stored, list) and isinstance(edited, list):
+        return [*map(with_types_of, stored, edited), *edited[len(stored) :]]
+    if isinstance(stored, dict) and isinstance(edited, dict):
+        keys = {to_text(key)[0]: key for key in stored}
+        uniform = len({type(key) for key in stored}) == 1
+        typed = {}
+        for text, value in edited.items():
+            if text in keys:
+                typed[keys[text]] = with_types_of(stored[keys[text]], value)
+            else:
+                typed[_parsed(text, next(iter(stored))) if uniform else text] = value
+        return typed
+    return edited
+
+
+def _parsed(text: Any, like: Any) -> Any:
+    try:
+        return from_text(text, to_text(like)[1])
+    except PARSE_ERRORS:
+        message = gettext("A value of type %(type)s is stored at this place. Enter a valid one, in quotation marks.")
+        raise forms.ValidationError(message % {"type": type(like).__name__}) from None

@@ -1,0 +1,19 @@
+"""Add the column for the types of a return value. It is nullable and has no default, so the table is not rewritten."""
+
+from django.db import migrations
+
+import django_pgbus.queues.models
+
+
+class Migration(migrations.Migration):
+    dependencies = [
+        ("pgbus", "0015_progress_and_timed_pauses"),
+    ]
+
+    operations = [
+        migrations.AddField(
+            model_name="archived",
+            name="result_types",
+            field=django_pgbus.queues.models.JsonDocument(null=True, verbose_name="result types"),
+        ),
+    ]

@@ -1,0 +1,100 @@
+"""
+Convert between the values that JSON has no type for and their stored form: a text and the name of its kind.
+
+The kinds are "uuid", "decimal", "date", "time", "datetime" and "timedelta", and for dict keys also "str", "int", "float",
+"bool" and "none". ISO 8601 cannot express a fold or the name of a time zone, so the kind of a time or datetime carries
+them, as in "datetime+fold@Europe/Berlin". These names are stored data: add new ones, but never change one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import date, datetime, time, timedelta
+from decimal import Context, Decimal, InvalidOperation
+from typing import Any, Final
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+from django.utils.dateparse import parse_duration
+from django.utils.duration import duration_iso_string
+
+TYPED: Final = (UUID, Decimal, date, time, timedelta)  # datetime is a subclass of date.
+
+# The errors that `from_text` raises. An unknown time zone is a LookupError, and an invalid Decimal an ArithmeticError.
+PARSE_ERRORS: Final = (ValueError, TypeError, LookupError, ArithmeticError, OSError)
+
+# The thread's own context may have its traps disabled, and would then read invalid text as NaN.
+_DECIMALS: Final = Context(traps=[InvalidOperation], capitals=1)
+
+
+def to_text(value: Any) -> tuple[str, str]:
+    """Return the text and the kind of a `TYPED` value or a dict key. A subclass is stored as its base class."""
+    match value:
+        case str():
+            return value, "str"
+        case UUID():
+            return UUID.__str__(value), "uuid"
+        case Decimal():
+            return _DECIMALS.to_sci_string(value), "decimal"
+        case datetime():
+            return datetime.isoformat(value), f"datetime{_fold_and_zone(value)}"
+        case date():
+            return date.isoformat(value), "date"
+        case time():
+            return time.isoformat(value), f"time{_fold_and_zone(value)}"
+        case timedelta():
+            return duration_iso_string(timedelta.__add__(timedelta(), value)), "timedelta"
+        case bool():
+            return "true" if value else "false", "bool"
+        case int():
+            return int.__repr__(value), "int"
+        case float():
+            return float.__repr__(value), "float"
+        case None:
+            return "null", "none"
+    raise TypeError(f"{type(value).__name__} has no stored form.")
+
+
+def from_text(text: object, kind: object) -> Any:
+    """Return the value that `to_text` stored. Raises one of `PARSE_ERRORS` if the text or the kind is invalid."""
+    if not isinstance(text, str) or not isinstance(kind, str):
+        raise TypeError("Expected a text and the name of a kind.")
+    if parse := _PARSERS.get(kind):
+        return parse(text)
+    name, _, zone = kind.partition("@")
+    if name.removesuffix("+fold") not in {"datetime", "time"}:
+        raise LookupError("Unknown kind.")
+    value = _PARSERS[name.removesuffix("+fold")](text).replace(fold=int(name.endswith("+fold")))
+    if not zone:
+        return value
+    zoned = value.replace(tzinfo=ZoneInfo(zone))
+    if isinstance(value, datetime) and value.tzinfo is not None and zoned.utcoffset() != value.utcoffset():
+        # The zone's rules differ from those that the writer had. Keep the instant rather than the wall-clock time.
+        return value.astimezone(zoned.tzinfo)
+    return zoned
+
+
+def _fold_and_zone(value: datetime | time) -> str:
+    zone = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
+    return ("+fold" if value.fold else "") + (f"@{zone}" if zone else "")
+
+
+def _duration(text: str) -> timedelta:
+    if not text or (value := parse_duration(text)) is None:
+        raise ValueError("Invalid duration.")
+    return value
+
+
+_PARSERS: Final[dict[str, Callable[[str], Any]]] = {
+    "uuid": UUID,
+    "decimal": lambda text: Decimal(text, _DECIMALS),
+    "date": date.fromisoformat,
+    "time": time.fromisoformat,
+    "datetime": datetime.fromisoformat,
+    "timedelta": _duration,
+    "str": str,
+    "int": int,
+    "float": float,
+    "bool": {"true": True, "false": False}.__getitem__,
+    "none": {"null": None}.__getitem__,
+}
