@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from django_pgbus.concurrency.policy import Limit
+    from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.events.event import Event
     from django_pgbus.events.handlers import subscribe
     from django_pgbus.events.publishing import apublish, apublish_many, publish, publish_many
@@ -57,7 +58,7 @@ if TYPE_CHECKING:
     from django_pgbus.tasks.backend import PgbusBackend
     from django_pgbus.tasks.batching.batch import Batch, acurrent_batch, current_batch
     from django_pgbus.tasks.cancelling import acancel, cancel, is_cancelled
-    from django_pgbus.tasks.decorators import ensures_uniqueness, limits_concurrency
+    from django_pgbus.tasks.decorators import debounce, ensures_uniqueness, limits_concurrency
     from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
     from django_pgbus.tasks.progress import JobProgress, aget_progress, areport_progress, get_progress, report_progress
     from django_pgbus.tasks.task import task
@@ -73,6 +74,7 @@ __all__ = [
     "BatchFinished",
     "ConcurrencyLimitExceeded",
     "ConsumeRefused",
+    "Debounce",
     "Entry",
     "Event",
     "GiveUp",
@@ -113,6 +115,7 @@ __all__ = [
     "consume",
     "current_batch",
     "current_slot",
+    "debounce",
     "enqueue_many",
     "ensures_uniqueness",
     "get_progress",
@@ -165,6 +168,8 @@ _MODULE_BY_NAME = {
     "acancel": "tasks.cancelling",
     "cancel": "tasks.cancelling",
     "is_cancelled": "tasks.cancelling",
+    "Debounce": "debouncing.policy",
+    "debounce": "tasks.decorators",
     "Limit": "concurrency.policy",
     "Unique": "uniqueness.policy",
     "ensures_uniqueness": "tasks.decorators",

@@ -119,6 +119,9 @@ OWNED: Final = _(
     "The handler may still be running for an earlier delivery of this event. The job waits until that "
     "delivery's lease expires, which does not count as an attempt."
 )
+DEBOUNCED: Final = _(
+    "The job is debounced. Until it is due, another call with the same key replaces its arguments and may postpone it."
+)
 OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
 DUE: Final = _("The job is due and will be moved to its queue shortly.")
 
@@ -139,12 +142,19 @@ TASK_NOT_FOUND: Final = _(
     "worker cannot import it either, each run counts as a failed attempt."
 )
 
-DELAY_REASONS: Final = {"scheduled": SCHEDULED, "retry": RETRY, "snoozed": SNOOZED, "owned": OWNED}
+DELAY_REASONS: Final = {
+    "scheduled": SCHEDULED,
+    "retry": RETRY,
+    "snoozed": SNOOZED,
+    "owned": OWNED,
+    "debounced": DEBOUNCED,
+}
 DELAY_LABELS: Final = {
     "scheduled": _("scheduled"),
     "retry": _("retrying"),
     "snoozed": _("snoozed"),
     "owned": _("waiting for an earlier delivery"),
+    "debounced": _("debounced"),
 }
 
 FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {

@@ -138,16 +138,19 @@ class Message(Work):
 
 
 class Delayed(Work):
-    """A job that is not due yet because it is scheduled for later, waiting for a retry, or snoozed."""
+    """A job that is not due yet because it is scheduled for later, waiting for a retry, snoozed or debounced."""
 
     class Reason(models.TextChoices):
         SCHEDULED = "scheduled", _("scheduled")
         RETRY = "retry", _("waiting for its next attempt")
         SNOOZED = "snoozed", _("snoozed")
         OWNED = "owned", _("an earlier delivery may still be running")
+        DEBOUNCED = "debounced", _("debounced")
 
     due_at = models.DateTimeField(_("due at"))
     reason = models.CharField(_("reason"), max_length=20, choices=Reason, db_default="scheduled")
+    # Set while calls of a debounced task can be merged into this job. See `django_pgbus.debouncing`.
+    debounce_key = models.TextField(null=True, editable=False)  # noqa: DJ001
 
     class Meta:
         db_table = "pgbus_delayed"
@@ -158,6 +161,11 @@ class Delayed(Work):
             models.Index(fields=["queue", "due_at"], name="pgbus_delayed_due"),
             members_index("pgbus_delayed_batch"),
             events_index("pgbus_delayed_event"),
+        ]
+        constraints = [
+            models.UniqueConstraint(
+                fields=["debounce_key"], name="pgbus_delayed_debounce", condition=models.Q(debounce_key__isnull=False)
+            ),
         ]
 
 

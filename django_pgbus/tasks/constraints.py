@@ -188,7 +188,7 @@ def _display_name(key: str, secrets: Sequence[Any]) -> str:
 
 def _compute_key(
     task: AnyTask,
-    decorator: Literal["ensures_uniqueness", "limits_concurrency"],
+    decorator: Literal["debounce", "ensures_uniqueness", "limits_concurrency"],
     function: Callable[..., str] | None,
     args: Sequence[Any],
     kwargs: Mapping[str, Any],

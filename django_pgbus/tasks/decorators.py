@@ -1,5 +1,5 @@
 """
-The decorators `ensures_uniqueness` and `limits_concurrency`. They work above or below `@task`.
+The decorators `debounce`, `ensures_uniqueness` and `limits_concurrency`. They work above or below `@task`.
 
     @ensures_uniqueness(key=lambda order_id: f"import-order-{order_id}")
     @limits_concurrency(to=4, key=lambda order_id: "gateway")
@@ -19,15 +19,17 @@ from typing import Any, Final, TypeVar
 from django_pgbus.concurrency.policy import DEFAULT_DURATION, Limit
 from django_pgbus.concurrency.policy import Key as LimitKey
 from django_pgbus.concurrency.policy import OnConflict as LimitOnConflict
+from django_pgbus.debouncing.policy import Debounce
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
+from django_pgbus.tasks.debouncing import checked_debounce
 from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE, checked_limit, checked_unique
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.uniqueness.policy import Key, OnConflict, Strategy, Unique
 
 T = TypeVar("T", bound=Callable[..., Any])
 
-DECORATORS: Final = {"unique": "ensures_uniqueness", "limit": "limits_concurrency"}
+DECORATORS: Final = {"unique": "ensures_uniqueness", "limit": "limits_concurrency", "debounce": "debounce"}
 
 
 def ensures_uniqueness(
@@ -69,6 +71,25 @@ def limits_concurrency(
     declared = Limit(to=to, key=key, duration=duration, on_conflict=on_conflict)
     checked_limit(declared)
     return lambda target: _apply(target, "limit", declared)
+
+
+def debounce(
+    *bare: Any, key: Key | None = None, wait: float | timedelta = 0, at_most: float | timedelta | None = None
+) -> Callable[[T], T]:
+    """
+    Merge calls with the same key into one job, which runs with the arguments of the last call.
+
+    The job is due `wait` after the last call, but no later than `at_most` after the first. Both are seconds or timedeltas.
+    Once the job has moved to its queue, the next call creates a new job.
+
+    `key` is a function that takes the task's arguments and returns a string. It is required if the task takes arguments.
+
+    Invalid options raise InvalidTask when the task is declared.
+    """
+    _reject_positional(bare, "debounce(key=..., wait=...)")
+    declared = Debounce(key=key, wait=wait, at_most=at_most)
+    checked_debounce(declared)
+    return lambda target: _apply(target, "debounce", declared)
 
 
 def _reject_positional(bare: tuple[Any, ...], usage: str) -> None:

@@ -16,6 +16,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec, TypeVar, overload
 
 from django_pgbus.concurrency.policy import Limit
+from django_pgbus.debouncing.policy import Debounce
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
@@ -27,6 +28,7 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
+from django_pgbus.tasks.debouncing import checked_debounce
 from django_pgbus.tasks.enqueueing import hints
 from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.lookup import find_task
@@ -75,6 +77,7 @@ class PgbusTask(AnyTask):
     sensitive: Iterable[str] = ()
     unique: Unique | None = None
     limit: Limit | None = None
+    debounce: Debounce | None = None
 
     def __post_init__(self) -> None:
         """Merge in the options of decorators below `@task`, validate all options, and record them for system checks."""
@@ -101,6 +104,7 @@ class PgbusTask(AnyTask):
             "limit": checked_limit(self.limit or from_decorators.get("limit")),
         }.items():
             object.__setattr__(self, name, value)
+        object.__setattr__(self, "debounce", checked_debounce(self.debounce or from_decorators.get("debounce"), self))
         if self.transactional:
             transactional_paths.add(self.module_path)
         if self.sensitive and any(declared and declared.key for declared in (self.unique, self.limit)):
@@ -214,6 +218,7 @@ def task(
     sensitive: Iterable[str] = ...,
     unique: Unique | None = ...,
     limit: Limit | None = ...,
+    debounce: Debounce | None = ...,
 ) -> Callable[[Callable[Concatenate[TaskContext[Any, Any], P], R]], Task[P, R]]: ...
 
 
@@ -234,6 +239,7 @@ def task(
     sensitive: Iterable[str] = ...,
     unique: Unique | None = ...,
     limit: Limit | None = ...,
+    debounce: Debounce | None = ...,
 ) -> Callable[[Callable[P, R]], Task[P, R]]: ...
 
 
@@ -261,6 +267,7 @@ def task(
     - `transactional`: if True, the function runs in the same transaction that marks the job as finished.
     - `sensitive`: the names of arguments to mask in logs, tracebacks and the admin.
     - `unique`, `limit`: a `Unique` or a `Limit`, as an alternative to `ensures_uniqueness` and `limits_concurrency`.
+    - `debounce`: a `Debounce`, as an alternative to the `debounce` decorator.
 
     With another backend, for example in tests, these options are accepted but have no effect.
     """

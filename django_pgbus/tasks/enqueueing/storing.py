@@ -3,7 +3,7 @@ Store validated calls as jobs and build their results.
 
 A plain job goes straight to `lifecycle.enqueue` or `lifecycle.enqueue_many`, which run the INSERT. A job with a
 uniqueness key or a concurrency limit goes to `lifecycle.enter`, which may reject it or make it wait for a slot. A job in
-an `async with Batch()` block is buffered.
+an `async with Batch()` block is buffered. The calls of a debounced task go to `debounced.py`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from django_pgbus.tasks import job_options, lifecycle, outcomes, results
 from django_pgbus.tasks.batching.context import Block, joined
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
 from django_pgbus.tasks.constraints import NO_CONSTRAINTS, Constraints, bind, declares_any
-from django_pgbus.tasks.enqueueing import refusals
+from django_pgbus.tasks.enqueueing import debounced, refusals
 from django_pgbus.tasks.listeners import has_effect
 from django_pgbus.tasks.payload import Payload
 
@@ -41,7 +41,8 @@ def with_job_options(task: AnyTask, payload: Payload) -> Payload:
 
 def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:
     """Store one job and return its result. Raises JobNotUnique or ConcurrencyLimitExceeded if the job is rejected."""
-    if joined() is None and not declares_any(task):  # The common case: no batch, no uniqueness key and no limit.
+    # The common case: no batch, no uniqueness key, no limit and no debounce.
+    if joined() is None and not declares_any(task) and getattr(task, "debounce", None) is None:
         enqueued = lifecycle.enqueue(_new_job(backend, task, path, payload.text))
         result = results.fresh(task, enqueued, payload, backend.alias)
         if has_effect(task_enqueued, logging.DEBUG):
@@ -56,6 +57,10 @@ def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Paylo
 def store_many(backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload]) -> list[ResultOrError]:
     """Store one job per payload, in the open batch if there is one. A rejected job is returned as its error."""
     block = joined()
+    # A member of a batch is not debounced, because the batch must count each of its jobs.
+    if block is None and (rule := getattr(task, "debounce", None)) is not None:
+        works = [_new_job(backend, task, path, one.text, bind(task, one.args, one.kwargs)) for one in payloads]
+        return list(debounced.store(backend, task, rule, works, payloads))
     # The batch was dropped as a duplicate (its uniqueness key is held), so its jobs are dropped too.
     if block is not None and block.refused is not None:
         return [results.dropped(task, payload, backend.alias, block.refused) for payload in payloads]

@@ -2,6 +2,7 @@
 Every state change of a job, from enqueueing to the archive.
 
 - `enqueueing`: enqueue and redrive. `admission` holds the steps for unique and limited jobs.
+- `debouncing`: merge a call into the delayed job that has the same debounce key.
 - `acquiring`: claim jobs and acquire their slots and keys. `event_claims` holds the steps for idempotent event handlers.
 - `completing`: store the outcome of a run (success, retry, snooze, dead letter).
 - `releasing`: release slots and keys, promote parked jobs, and finish batches.
@@ -21,6 +22,7 @@ since then, the function leaves that job unchanged and omits it from its result.
 
 from django_pgbus.tasks.lifecycle.acquiring import claim, pick_up
 from django_pgbus.tasks.lifecycle.completing import fail_timed_out, give_up, put_off, settled_before, succeed
+from django_pgbus.tasks.lifecycle.debouncing import enqueue_debounced
 from django_pgbus.tasks.lifecycle.enqueueing import enqueue, enqueue_many, enter, redrive
 from django_pgbus.tasks.lifecycle.operations import (
     discard,
@@ -73,6 +75,7 @@ __all__ = [
     "discard_dead",
     "discard_parked",
     "enqueue",
+    "enqueue_debounced",
     "enqueue_many",
     "enter",
     "fail_timed_out",

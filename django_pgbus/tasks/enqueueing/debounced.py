@@ -1,0 +1,61 @@
+"""Compute the keys of a debounced task's calls, store the calls, and build their results."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from django_pgbus.debouncing.policy import Debounce, as_timedelta
+from django_pgbus.tasks import job_options, lifecycle, results
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend, InvalidTask, task_enqueued
+from django_pgbus.tasks.constraints import _compute_key
+from django_pgbus.tasks.outcomes import NewJob
+from django_pgbus.tasks.payload import Payload
+
+
+def store(
+    backend: BaseTaskBackend, task: AnyTask, rule: Debounce, works: Sequence[NewJob], payloads: Sequence[Payload]
+) -> list[AnyTaskResult]:
+    """
+    Merge calls into the jobs that wait with their keys, and return for each call the result of the job that will run.
+
+    Of several calls with one key, the last is stored. `task_enqueued` is sent only for new jobs.
+    """
+    if task.run_after is not None:
+        raise InvalidTask(
+            f"{task.module_path} is debounced, so its due time comes from debounce(wait=...). Remove run_after."
+        )
+    keys = [_stored_key(task, rule, payload) for payload in payloads]
+    at_most = None if rule.at_most is None else as_timedelta(rule.at_most)
+    wait = as_timedelta(rule.wait)
+    last = {key: _expiring_after(wait, work) for key, work in zip(keys, works, strict=True)}
+    jobs = lifecycle.enqueue_debounced(last, wait, at_most)
+    by_key = {}
+    for key, payload in dict(zip(keys, payloads, strict=True)).items():
+        enqueued, is_new = jobs[key]
+        by_key[key] = results.fresh(task, enqueued, payload, backend.alias)
+        if is_new:
+            task_enqueued.send(type(backend), task_result=by_key[key])
+    return [by_key[key] for key in keys]
+
+
+def _expiring_after(wait: timedelta, work: NewJob) -> NewJob:
+    """Make a job's `expires` count from its due time. `due_in` must be the first option, where DEBOUNCE updates it."""
+    if job_options.options_in(work.payload).expires is None:
+        return work
+    return replace(
+        work, payload=work.payload.replace('"options":{', f'"options":{{"due_in":{wait.total_seconds()},', 1)
+    )
+
+
+def _stored_key(task: AnyTask, rule: Debounce, payload: Payload) -> str:
+    """
+    Return the hash of the task's path and a call's key.
+
+    With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
+    sensitive arguments.
+    """
+    key = _compute_key(task, "debounce", rule.key, payload.args, payload.kwargs)
+    return hashlib.sha256(f"{task.module_path}\x00{key}".encode()).hexdigest()
