@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 KEY: Final = "options"
@@ -22,6 +22,7 @@ PLAIN_PREFIX: Final = '{"args"'
 _START: Final = f'"{KEY}":'
 _SLOT_PREFIX: Final = '{"slot":"'
 _MAX_NUMBER: Final = 1e12  # above any timestamp up to the year 9999
+_LATEST: Final = datetime(9999, 12, 30, tzinfo=UTC).timestamp()  # later dates overflow in other time zones
 _decode = json.JSONDecoder().raw_decode
 
 
@@ -44,6 +45,11 @@ class JobOptions(NamedTuple):
         if self.expires is None:
             return None
         return max(enqueued_at.timestamp() + (self.due_in or 0.0), self.due_at or 0.0) + self.expires
+
+    def expires_at(self, enqueued_at: datetime) -> datetime | None:
+        """Return the deadline in UTC, for display."""
+        deadline = self.deadline(enqueued_at)
+        return None if deadline is None else datetime.fromtimestamp(min(deadline, _LATEST), UTC)
 
     def overrides(self) -> dict[str, Any]:
         """Return the options that replace those of the task's `Policy`."""
@@ -85,6 +91,12 @@ def options_in(document: str | None) -> JobOptions:
     if type(valid.get("max_attempts")) is not int:
         valid.pop("max_attempts", None)
     return JobOptions(**valid)
+
+
+def for_error_entry(document: str) -> dict[str, int]:
+    """Return the job's own attempt limit as a member of its error entry. Job lists read errors, but never payloads."""
+    limit = options_in(document).max_attempts
+    return {} if limit is None else {"max_attempts": limit}
 
 
 def without_expiry(document: str) -> str:

@@ -50,6 +50,7 @@ class ListedJob:
     since: when the job entered its current state; None for a delayed job.
     reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
     exception, traceback: the class path and the end of the traceback of the last failed attempt; None for an archived job.
+    own_max_attempts: the attempt limit that `using()` set, if the job is delayed and has failed before.
     """
 
     id: int
@@ -75,6 +76,7 @@ class ListedJob:
     worker: UUID | None
     exception: str | None
     traceback: str | None = field(repr=False)
+    own_max_attempts: str | None = None
 
     def __str__(self) -> str:
         return f"{self.task} #{self.id}"

@@ -240,7 +240,8 @@ JOBS = Statement(
            message.suspect, message.discard_requested, message.leased_until,
            CASE WHEN message.leased_until IS NOT NULL THEN message.worker END AS worker,
            message.errors -> -1 ->> 'exception' AS exception,
-           right(message.errors -> -1 ->> 'traceback', 2000) AS traceback
+           right(message.errors -> -1 ->> 'traceback', 2000) AS traceback,
+           NULL::text AS own_max_attempts
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
       AND 'line' = ANY (%(places)s::text[])
@@ -249,7 +250,8 @@ JOBS = Statement(
            delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
            NULL, delayed.due_at, delayed.reason, '', '', NULL,
            false, false, NULL, NULL,
-           delayed.errors -> -1 ->> 'exception', right(delayed.errors -> -1 ->> 'traceback', 2000)
+           delayed.errors -> -1 ->> 'exception', right(delayed.errors -> -1 ->> 'traceback', 2000),
+           delayed.errors -> -1 ->> 'max_attempts'
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = ANY (%(ids)s::bigint[])
       AND 'delayed' = ANY (%(places)s::text[])
@@ -258,7 +260,7 @@ JOBS = Statement(
            parked.batch_id, parked.event_id, parked.topic, parked.enqueued_at,
            parked.parked_at, parked.due_at, '', parked.waits_for, parked.key, parked.constraints::text,
            parked.suspect, false, NULL, NULL,
-           parked.errors -> -1 ->> 'exception', right(parked.errors -> -1 ->> 'traceback', 2000)
+           parked.errors -> -1 ->> 'exception', right(parked.errors -> -1 ->> 'traceback', 2000), NULL
     FROM pgbus_blocked_executions AS parked
     WHERE parked.id = ANY (%(ids)s::bigint[])
       AND 'parked' = ANY (%(places)s::text[])
@@ -266,7 +268,7 @@ JOBS = Statement(
     SELECT archived.id, 'done', archived.outcome, archived.queue, archived.priority, archived.task, archived.attempts,
            archived.batch_id, archived.event_id, archived.topic, archived.enqueued_at,
            archived.finished_at, NULL, archived.note, '', '', NULL,
-           false, false, NULL, archived.worker, NULL, NULL
+           false, false, NULL, archived.worker, NULL, NULL, NULL
     FROM pgbus_archive AS archived
     WHERE archived.id = ANY (%(ids)s::bigint[])
       AND 'done' = ANY (%(places)s::text[])
@@ -275,7 +277,7 @@ JOBS = Statement(
            letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at,
            letter.died_at, NULL, letter.reason, '', '', NULL,
            false, false, NULL, letter.worker,
-           letter.errors -> -1 ->> 'exception', right(letter.errors -> -1 ->> 'traceback', 2000)
+           letter.errors -> -1 ->> 'exception', right(letter.errors -> -1 ->> 'traceback', 2000), NULL
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = ANY (%(ids)s::bigint[])
       AND 'dead' = ANY (%(places)s::text[])

@@ -14,6 +14,7 @@ from django.core.cache import caches
 from django.db import transaction
 from django.utils import timezone
 
+from django_pgbus import GiveUp
 from django_pgbus.streams import groups, sweeps
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream
@@ -173,3 +174,15 @@ def test_redriven_after_a_rewind_it_holds_back_its_key_in_a_range_that_begins_be
     execute("UPDATE pgbus_stream_exceptions SET status = 'running', until = now() + interval '1 h'")
     follow()
     assert [(one.position, one.attempts) for one in failed(status="ready")] == [(n, 0) for n in range(20, 26)]
+
+
+def gives_up(entry):
+    seen.append(entry.position)
+    raise GiveUp("Not worth a retry.")
+
+
+def test_give_up_dead_letters_an_entry_at_once():
+    a_stream(entries=1)
+    a_group(gives_up, max_attempts=3, backoff=lambda exception, entry: 0)
+    follow()
+    assert (seen, [entry.exception for entry in failed(status="dead")]) == ([1], ["django_pgbus.exceptions.GiveUp"])

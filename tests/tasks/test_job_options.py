@@ -5,6 +5,7 @@ from __future__ import annotations
 import pickle
 import time
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 from django.db.models import F
@@ -20,15 +21,19 @@ from django_pgbus import (
     TaskTimeout,
     Unique,
     enqueue_many,
+    publish,
     recurring,
     signals,
+    subscribe,
     task,
 )
+from django_pgbus.events import subscriptions
+from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.schedules.jobs import SLOT_PREFIX
 from django_pgbus.tasks import job_options, lifecycle
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.testing import run_enqueued
+from django_pgbus.testing import deliver_published, run_enqueued
 from tests.line import claim
 from tests.running import run_burst
 
@@ -286,3 +291,17 @@ def test_a_worker_honours_the_expiry_and_the_timeout_of_a_job():
     finally:
         signals.job_expired.disconnect(receiver)
     assert (errors_of(expired), errors_of(timed_out), seen) == ([JobExpired], [TaskTimeout], [expired.id])
+
+
+def handles(event):
+    act(event.payload)
+
+
+@pytest.mark.parametrize(("what", "runs"), [("give up", 1), ("key", 1), ("value", 1), ("index", 2)])
+def test_event_handlers_follow_the_rules(what, runs):
+    with patch.dict(handlers):
+        subscribe("job_options.rules", max_attempts=2, retry_on=LookupError, no_retry_on=KeyError)(handles)
+        subscriptions.declare([handlers[f"{__name__}.handles"]])
+        publish("job_options.rules", what)
+        deliver_published(include_delayed=True, raise_failures=False)
+    assert (len(ran), DeadLetter.objects.get().attempts) == (runs, runs)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, Final
 
-from django.utils.translation import gettext
+from django.utils.translation import gettext, gettext_lazy
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
 from django_pgbus.admin.common.markup import dead_letter_summary
@@ -16,10 +16,12 @@ from django_pgbus.events.handlers import handler_at
 from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.tasks import stats
 from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.outcomes import EXPIRED
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.stats import ListedJob
 
 MAX_KEY_CHARACTERS: Final = 60
+JOB_EXPIRED: Final = gettext_lazy("The job expired before it could run, or run again.")
 
 
 def standing(job: ListedJob, now: SystemSnapshot, *, has_code: bool) -> DisplayStatus:
@@ -37,8 +39,13 @@ def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
         case Archived.Outcome.SKIPPED:
             return job_status.describe_finished(state, event_payloads.why_skipped(reason))
         case Archived.Outcome.DISCARDED:
-            return job_status.describe_finished(state, formatting.printable(reason))
+            return job_status.describe_finished(state, note(reason))
     return job_status.describe_finished(state)
+
+
+def note(stored: str) -> str:
+    """Return the note of an archived job as it is displayed."""
+    return str(JOB_EXPIRED) if stored == EXPIRED else formatting.printable(stored)
 
 
 def why(job: ListedJob, status: DisplayStatus, code: Any) -> str:
@@ -66,7 +73,7 @@ def next_attempt(job: Any, code: Any) -> str:
     """Return the number and time of a retrying job's next attempt, with the maximum number of attempts."""
     text_values = {
         "attempt": formatting.number(job.attempts + 1),
-        "most": formatting.number(attempt_limit(code, of_event=is_event_copy(job))),
+        "most": formatting.number(attempt_limit(job, code)),
         "time": formatting.clock(job.due_at),
     }
     return gettext("Attempt %(attempt)s of %(most)s at %(time)s.") % text_values
@@ -107,9 +114,9 @@ def code_at(path: str, *, of_event: bool) -> Any:
     return handler_at(path) if of_event else task_at(path)
 
 
-def attempt_limit(code: Any, *, of_event: bool) -> int:
-    """Return the attempt limit of a task or handler. Use `MAX_ATTEMPTS` if it declares none or `code` is None."""
-    declared = None
-    if code is not None:
-        declared = code.policy.max_attempts if of_event else policy_of(code).max_attempts
+def attempt_limit(job: Any, code: Any) -> int:
+    """Return the attempt limit of a delayed job: its own, or that of its task or handler `code`, or `MAX_ATTEMPTS`."""
+    declared = job.own_max_attempts
+    if declared is None and code is not None:
+        declared = code.policy.max_attempts if is_event_copy(job) else policy_of(code).max_attempts
     return int(declared or get_settings().MAX_ATTEMPTS)

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from django.contrib import admin
+from django.db.models import Func, QuerySet, TextField
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -23,6 +24,7 @@ from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
+from django_pgbus.tasks.outcomes import EXPIRED
 
 DUE_FIRST_NOTICE: Final = _("Only the jobs that are due first in each queue were searched.")
 TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
@@ -133,6 +135,11 @@ class DelayedAdmin(BaseJobAdmin):
         (pgettext_lazy("noun: the execution of a job", "Run"), {"fields": ("attempts", "delivery")}),
     )
 
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
+        """Add each job's own attempt limit. It comes from the last error, because lists do not load payloads."""
+        limit = Func("errors", template="(%(expressions)s -> -1 ->> 'max_attempts')", output_field=TextField())
+        return super().get_queryset(request).annotate(own_max_attempts=limit)
+
     def has_run_now_permission(self, request: HttpRequest) -> bool:
         """Return whether the user may run jobs before they are due."""
         return self.may(request, RUN_NOW)
@@ -179,6 +186,8 @@ class ArchivedAdmin(BaseJobAdmin):
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""
+        if row.note == EXPIRED:
+            return job_status.describe_finished(row.outcome, job_labels.JOB_EXPIRED)
         if row.outcome == Archived.Outcome.DISCARDED:
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome == Archived.Outcome.SKIPPED:
@@ -205,7 +214,11 @@ class ArchivedAdmin(BaseJobAdmin):
     @admin.display(description=_("note"))
     def note_text(self, obj: Any) -> str:
         """Return the note stored with the finished job. For a skipped job, explain why it was skipped."""
-        noted = event_payloads.why_skipped(obj.note) if obj.outcome == Archived.Outcome.SKIPPED else obj.note
+        noted = (
+            event_payloads.why_skipped(obj.note)
+            if obj.outcome == Archived.Outcome.SKIPPED
+            else job_labels.note(obj.note)
+        )
         return str(noted) or self.get_empty_value_display()
 
     @admin.display(description=_("result"))

@@ -17,6 +17,8 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.tasks.job_options import options_in
+from django_pgbus.tasks.outcomes import EXPIRED
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,7 +34,7 @@ class TimelineStep:
 def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]]:
     """Return template rows for the job's steps in order, each with the time since the previous step."""
     now: datetime = job.situation.pauses.now
-    known = sorted([*_past(job, attempts), *_present(job)], key=lambda step: step.at)
+    known = sorted([*_past(job, attempts), *_present(job), *_deadline(job)], key=lambda step: step.at)
     shown = []
     for step, before in zip(known, [None, *known], strict=False):
         shown.append(
@@ -49,7 +51,9 @@ def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]
 
 
 def _past(job: Any, attempts: Sequence[FailedAttempt]) -> Iterator[TimelineStep]:
-    yield TimelineStep(at=job.enqueued_at, text=_("Published") if job_labels.is_event_copy(job) else _("Enqueued"))
+    options = ", ".join(f"{name}={value:.10g}" for name, value in options_in(job.payload).overrides().items())
+    began = _("Published") if job_labels.is_event_copy(job) else _("Enqueued")
+    yield TimelineStep(at=job.enqueued_at, text=began, detail=options)
     for attempt in attempts:
         if (failed_at := _match_awareness(attempt.failed_at, job.enqueued_at)) is None:
             continue
@@ -63,6 +67,19 @@ def _past(job: Any, attempts: Sequence[FailedAttempt]) -> Iterator[TimelineStep]
         prefix = " ".join(part for part in (after, on) if part)
         detail = ": ".join(part for part in (prefix, summary) if part)
         yield TimelineStep(at=failed_at, text=text, detail=detail, kind="lost")
+
+
+def _deadline(job: Any) -> Iterator[TimelineStep]:
+    """Yield the deadline of a job that can still expire, or has expired."""
+    if isinstance(job, DeadLetter) or (isinstance(job, Archived) and job.note != EXPIRED):
+        return
+    if (at := options_in(job.payload).expires_at(job.enqueued_at)) is not None:
+        yield TimelineStep(
+            at=at if is_aware(job.enqueued_at) else make_naive(at),
+            text=_("Deadline"),
+            detail=gettext("no run starts after this time"),
+            kind="waiting",
+        )
 
 
 def _present(job: Any) -> Iterator[TimelineStep]:
@@ -98,7 +115,7 @@ def _ready_or_running(job: Any) -> Iterator[TimelineStep]:
 def _delayed(job: Any) -> Iterator[TimelineStep]:
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
-        most = job_labels.attempt_limit(job.found_task, of_event=job_labels.is_event_copy(job))
+        most = job_labels.attempt_limit(job, job.found_task)
         text_values = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(most)}
         detail = gettext("for attempt %(attempt)s of %(most)s") % text_values
     yield TimelineStep(at=job.due_at, text=_("Due"), detail=detail, kind="waiting")
@@ -121,7 +138,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
 def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
     skipped = job.outcome == Archived.Outcome.SKIPPED
-    note = str(event_payloads.why_skipped(job.note)) if skipped else formatting.printable(job.note)
+    note = str(event_payloads.why_skipped(job.note)) if skipped else job_labels.note(job.note)
     kind = "waiting" if job.outcome == Archived.Outcome.DISCARDED else "ready"
     yield TimelineStep(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind=kind)
 

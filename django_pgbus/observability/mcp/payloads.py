@@ -25,6 +25,7 @@ from django_pgbus.observability.mcp import formatting
 from django_pgbus.streams.consumers import Consumer, consumer_of
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.execution.runnable import kind_of
+from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK as MASK
 from django_pgbus.tasks.masking import masked, secrets_of, value_without, without
@@ -110,7 +111,8 @@ def code_of(job: JobDetails) -> JobCode:
         max_attempts = None if handler is None else handler.policy.max_attempts or get_settings().MAX_ATTEMPTS
         return JobCode(kind="event", found=handler, max_attempts=max_attempts)
     task = task_at(job.task)
-    return JobCode(kind="task", found=task, max_attempts=None if task is None else policy_of(task).max_attempts)
+    declared = None if task is None else policy_of(task).max_attempts
+    return JobCode(kind="task", found=task, max_attempts=options_in(job.payload).max_attempts or declared)
 
 
 def of_job(job: JobDetails, code: JobCode, *, show_payload: bool) -> JobContent:

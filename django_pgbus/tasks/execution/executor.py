@@ -59,7 +59,7 @@ from django_pgbus.tasks.execution.run_outcomes import (
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
 from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
-from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, options_in
+from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
 from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
@@ -432,6 +432,7 @@ class Executor:
             "traceback": text,
             "worker": self._worker,
             "attempt": run.delivery.attempts,
+            **for_error_entry(run.delivery.payload),
         }
 
 

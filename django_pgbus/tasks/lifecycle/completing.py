@@ -244,6 +244,7 @@ def fail_timed_out(
             "traceback": f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.",
             "worker": worker,
             "attempt": row.attempts,
+            **job_options.for_error_entry(row.payload),
         }
     )
     held = Delivery(

@@ -17,6 +17,7 @@ from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.payloads import AttemptInfo
 from django_pgbus.tasks import constraints, stats
+from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.stats import Page
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
@@ -92,6 +93,7 @@ class JobInfo:
     enqueued_at: datetime
     in_line_since: datetime | None
     due_at: datetime | None
+    expires_at: datetime | None
     started_at: datetime | None
     ended_at: datetime | None
     leased_until: datetime | None
@@ -152,6 +154,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
         enqueued_at=formatting.known_utc(job.enqueued_at),
         in_line_since=formatting.utc(job.since) if job.place == "line" else None,
         due_at=formatting.utc(job.due_at),
+        expires_at=options_in(job.payload).expires_at(job.enqueued_at),
         started_at=formatting.utc(job.started_at) if job.state != "ready" else None,
         ended_at=formatting.utc(job.ended_at),
         leased_until=formatting.utc(job.leased_until),
