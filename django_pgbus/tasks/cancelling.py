@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 
@@ -59,7 +59,7 @@ def _job_id(result_or_id: AnyTaskResult | str | int) -> int | None:
     """Return the id of the job, or None if no stored job can have this id."""
     if isinstance(result_or_id, (str, int)) and not isinstance(result_or_id, bool):
         return results.parsed_id(result_or_id)
-    result: AnyTaskResult = result_or_id
+    result: Any = result_or_id
     if not (hasattr(result, "backend") and hasattr(result, "is_finished")):
         raise TypeError(f"Expected a TaskResult or a job id, got {type(result).__name__}.")
     # Another backend's id could match an unrelated job here.

@@ -261,6 +261,26 @@ def test_a_forced_job_that_does_not_stop_ends_its_process(monkeypatch):
     assert worker.code == HARD_TIMEOUT
 
 
+def test_a_job_whose_row_is_locked_when_it_stops_does_not_wait_for_its_lease():
+    result = never_checks.enqueue()
+    with a_worker(beat=600, lease=1800) as worker, sessions() as caller:
+        assert here.started.wait(TIMEOUT_SECONDS)
+        (delivery,) = worker.process._held.all()
+        cancel(result)
+        until(lambda: delivery.discard)
+        caller.open()
+        assert caller.do(cancel, result)
+        delivery.cancel_seen = True
+        here.finish.set()
+        until(
+            lambda: execute(
+                "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()"
+            )
+        )
+        caller.commit()
+        assert ended(result) == CANCELLED
+
+
 def test_slot_key_and_batch_are_settled():
     with Batch() as batch:
         first = constrained.enqueue("first")
