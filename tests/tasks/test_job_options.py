@@ -23,6 +23,8 @@ from django_pgbus import (
     enqueue_many,
     publish,
     recurring,
+    run_schedule,
+    schedule,
     signals,
     subscribe,
     task,
@@ -33,6 +35,7 @@ from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed,
 from django_pgbus.schedules.jobs import SLOT_PREFIX
 from django_pgbus.tasks import job_options, lifecycle
 from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.line import claim
 from tests.running import run_burst
@@ -305,3 +308,23 @@ def test_event_handlers_follow_the_rules(what, runs):
         publish("job_options.rules", what)
         deliver_published(include_delayed=True, raise_failures=False)
     assert (len(ran), DeadLetter.objects.get().attempts) == (runs, runs)
+
+
+@task(expires=60)
+def outlives_its_deadline():
+    age(3600)
+    current_job.get().enqueued_at -= timedelta(hours=1)
+    return "done"
+
+
+def test_a_run_that_passes_the_deadline_succeeds():
+    outlives_its_deadline.enqueue()
+    assert [result.return_value for result in run_enqueued()] == ["done"]
+
+
+def test_the_jobs_of_a_schedule_expire():
+    schedule("job-options", limited, cron="0 * * * *", args=[""])
+    result = run_schedule("job-options")
+    age(61)
+    run_enqueued()
+    assert (ran, errors_of(result)) == ([], [JobExpired])
