@@ -49,6 +49,9 @@ from django_pgbus.tasks.policy import (
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness.policy import Unique
 
+if TYPE_CHECKING:
+    from django_pgbus.tasks.declared import DeclaredTask
+
 P = ParamSpec("P")
 R = TypeVar("R")
 
@@ -198,7 +201,7 @@ def _unpickle_task(path: str, changes: dict[str, Any]) -> AnyTask:
 
 
 @overload
-def task(function: Callable[P, R]) -> Task[P, R]: ...
+def task(function: Callable[P, R]) -> DeclaredTask[P, R]: ...
 
 
 @overload
@@ -219,7 +222,7 @@ def task(
     unique: Unique | None = ...,
     limit: Limit | None = ...,
     debounce: Debounce | None = ...,
-) -> Callable[[Callable[Concatenate[TaskContext[Any, Any], P], R]], Task[P, R]]: ...
+) -> Callable[[Callable[Concatenate[TaskContext[Any, Any], P], R]], DeclaredTask[P, R]]: ...
 
 
 @overload
@@ -240,7 +243,7 @@ def task(
     unique: Unique | None = ...,
     limit: Limit | None = ...,
     debounce: Debounce | None = ...,
-) -> Callable[[Callable[P, R]], Task[P, R]]: ...
+) -> Callable[[Callable[P, R]], DeclaredTask[P, R]]: ...
 
 
 def task(

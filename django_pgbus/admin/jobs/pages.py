@@ -138,7 +138,8 @@ class DelayedAdmin(BaseJobAdmin):
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         """Add each job's own attempt limit. It comes from the last error, because lists do not load payloads."""
         limit = Func("errors", template="(%(expressions)s -> -1 ->> 'max_attempts')", output_field=TextField())
-        return super().get_queryset(request).annotate(own_max_attempts=limit)
+        rows: QuerySet[Any] = super().get_queryset(request).annotate(own_max_attempts=limit)
+        return rows
 
     def has_run_now_permission(self, request: HttpRequest) -> bool:
         """Return whether the user may run jobs before they are due."""
