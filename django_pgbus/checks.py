@@ -16,6 +16,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E013  PostgreSQL is too old
     E014  tasks that share a concurrency limit handle conflicts differently
     E015  a module with tasks, handlers, streams or schedules cannot be imported
+    E016  a class in MIDDLEWARE cannot be loaded
     W001  Channels overrides `runworker`
     W002  USE_TZ is off
     W003  transactional tasks do not cover models in other databases
@@ -44,6 +45,7 @@ import django
 from django.apps import apps
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Info, Tags, Warning, register
+from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, router
 
 from django_pgbus.conf import database, get_settings, problems
@@ -71,6 +73,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_connections(database()),
             *_handlers(),
             *_declared_tasks(),
+            *_middleware(),
         ]
     return found
 
@@ -137,6 +140,21 @@ def _declared_tasks() -> Iterator[CheckMessage]:
         yield from check_limits()
         yield from check_recurring()
         yield from check_schedulable_tasks()
+
+
+def _middleware() -> Iterator[CheckMessage]:
+    if not get_settings().MIDDLEWARE:
+        return
+    from django_pgbus.tasks import middleware
+
+    try:
+        middleware.installed()
+    except ImproperlyConfigured as error:
+        yield Error(
+            str(error),
+            hint="List subclasses of django_pgbus.middleware.Middleware, each with its own name.",
+            id="pgbus.E016",
+        )
 
 
 def _channels() -> Iterator[CheckMessage]:

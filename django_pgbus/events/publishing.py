@@ -15,7 +15,7 @@ from asgiref.sync import sync_to_async
 from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.topics import check_topic, lookups
@@ -24,7 +24,7 @@ from django_pgbus.postgres.arrays import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import tracing
+from django_pgbus.tasks import middleware, tracing
 from django_pgbus.tasks.payload import encode_typed, encode_value
 from django_pgbus.tasks.policy import checked_priority
 
@@ -132,6 +132,8 @@ def _publish(
         return []
     options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
     tail = f',"headers":{_headers(headers, correlation_id)}}}'
+    if get_settings().MIDDLEWARE:
+        tail = middleware.carried(tail, middleware.capture())
     if not tracing.hooks:
         return _store_and_signal(ids, pairs, tail, options)
     one = len(pairs) == 1

@@ -12,6 +12,7 @@ job's completion commit together.
     lifecycle/                          every change of a job's state
     execution/                          run a claimed job
     batching/                           the `Batch` API
+    middleware.py                       carry context from an enqueue to the run
     results.py, stats.py                read jobs
     masking.py, redaction/              hide sensitive arguments
 """

@@ -10,9 +10,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, ParamSpec, TypeVar, cast
 
+from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, results, tracing
+from django_pgbus.tasks import lifecycle, middleware, results, tracing
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
     TASK_MAX_PRIORITY,
@@ -90,6 +91,8 @@ class PgbusBackend(BaseTaskBackend):
         arguments = prepare(args, kwargs)
         check_arguments(task, arguments.args, arguments.kwargs)
         arguments = storing.with_job_options(task, arguments)
+        if get_settings().MIDDLEWARE:
+            arguments = _with_context(arguments, middleware.capture())
         if not tracing.hooks:
             return cast("TaskResult[P, R]", storing.store_one(self, task, path, arguments))
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path)
@@ -105,6 +108,8 @@ class PgbusBackend(BaseTaskBackend):
         self._validate_once(task)
         path = checked_path(task)
         arguments = [_prepare_row(task, index, row) for index, row in enumerate(rows)]
+        if arguments and (context := middleware.capture()):
+            arguments = [_with_context(one, context) for one in arguments]
         if not tracing.hooks or not arguments:
             return storing.store_many(self, task, path, arguments)
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
@@ -135,6 +140,10 @@ class PgbusBackend(BaseTaskBackend):
     def check(self, **kwargs: Any) -> list[Any]:
         """Run the system checks for this backend's entry in `TASKS`."""
         return list(check_backend(self))
+
+
+def _with_context(arguments: Payload, context: str) -> Payload:
+    return arguments._replace(text=middleware.carried(arguments.text, context))
 
 
 def _with_headers(arguments: Payload, trace: tracing.Sending) -> Payload:

@@ -21,6 +21,7 @@ from django_pgbus.events.event import CAUSE, CORRELATION
 from django_pgbus.events.handlers import Handler
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.masking import MASK, without
+from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.redaction.payload_keys import masked, secrets_in
 
 # Headers that pgbus sets to link related events. They hold no payload data, so they can be shown.
@@ -91,7 +92,9 @@ def mask_all_values(value: Any) -> Any:
 
 def _unreadable(stored: str, handler: Handler | None) -> str:
     # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located in it.
-    return MASK if handler is None or handler.policy.sensitive else formatting.printable(stored, MAX_CHARACTERS)
+    if handler is None or handler.policy.sensitive:
+        return MASK
+    return formatting.printable(without_context(stored), MAX_CHARACTERS)
 
 
 def _scrubbed(text: str, stored: str, handler: Handler | None) -> str:

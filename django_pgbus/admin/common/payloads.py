@@ -26,6 +26,7 @@ from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
+from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction import secret_keys
@@ -57,7 +58,7 @@ def arguments(payload: str, task: AnyTask | None) -> str:
         shown = masked(task, args, kwargs)
     except (InvalidPayload, TypeError, ValueError):
         # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
-        return MASK if policy_of(task).sensitive else printable(payload, MAX_CHARACTERS)
+        return MASK if policy_of(task).sensitive else printable(without_context(payload), MAX_CHARACTERS)
     return pretty({"args": shown[0], "kwargs": shown[1]})
 
 

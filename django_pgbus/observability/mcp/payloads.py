@@ -29,6 +29,7 @@ from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK as MASK
 from django_pgbus.tasks.masking import masked, secrets_of, value_without, without
+from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction.payload_keys import masked as masked_keys
@@ -168,7 +169,7 @@ def published(payload: str, hidden: tuple[str, ...]) -> str:
         body, headers = running.decode_event(payload, typed=False)
         shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
     except UNREADABLE:
-        return MASK if hidden else formatting.safe_text(payload)
+        return MASK if hidden else formatting.safe_text(without_context(payload))
     return formatting.safe_text(_json(shown))
 
 
@@ -221,9 +222,9 @@ def _hidden(result: str | None, errors: Any) -> JobContent:
 
 
 def _as_stored(payload: str, result: str | None, errors: Any) -> JobContent:
-    """Return an undecodable payload unchanged. Use this only if the job's code declares nothing as sensitive."""
+    """Return an undecodable payload without its context. Use this only if the job's code declares nothing sensitive."""
     return JobContent(
-        payload=formatting.safe_text(payload),
+        payload=formatting.safe_text(without_context(payload)),
         result=None if result is None else formatting.safe_text(_pretty(result)),
         attempts=_attempts(errors, lambda text: text),
     )

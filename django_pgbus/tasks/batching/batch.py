@@ -25,11 +25,11 @@ from asgiref.sync import sync_to_async
 from django.db import transaction
 
 from django_pgbus.batches import counts, sql
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, outcomes, results
+from django_pgbus.tasks import lifecycle, middleware, outcomes, results
 from django_pgbus.tasks.batching import finish, hooks
 from django_pgbus.tasks.batching.context import Block, BufferedJob, check_ids, current, open_block
 from django_pgbus.tasks.batching.finish import CALLBACK_NAMES, Callback, NewBatch
@@ -135,6 +135,7 @@ class Batch:
         self._committed = False
         self._opened_in: Any = None  # the outermost `atomic` of the transaction that created the batch
         self._in_doubt = False  # True if `async with` raised while storing the batch, which may or may not exist
+        self._is_storing = False  # True while `async with` stores the batch, whose context it has already captured
         self._block: Block | None = None
         # For each database alias, the number of on_commit hooks registered before the `with` block.
         self._earlier_hooks: dict[str, int] = {}
@@ -171,6 +172,8 @@ class Batch:
         return self._block is not None
 
     def __enter__(self) -> Batch:
+        if not self._is_storing:
+            self._capture_context()
         block = self._begin(buffers=False)
         self._earlier_hooks = hooks.hook_counts()
         try:
@@ -194,6 +197,11 @@ class Batch:
         assert block is not None
         block.check_connection()
         self._leave(block, error)
+
+    def _capture_context(self) -> None:
+        """Capture the middleware context that the callbacks will run in."""
+        if self._new is not None and self._new.callbacks:
+            self._new = replace(self._new, context=middleware.capture())
 
     def _begin(self, *, buffers: bool) -> Block:
         block = Block(self, key=self._key, buffers=buffers)
@@ -282,6 +290,8 @@ class Batch:
         return next((callback.queue for callback in self._new.callbacks.values()), None) if self._new else None
 
     async def __aenter__(self) -> Batch:
+        if get_settings().MIDDLEWARE:
+            await sync_to_async(self._capture_context, thread_sensitive=True)()
         # Count the existing on_commit hooks in the sync thread. Under async_to_sync() that thread may be inside a
         # transaction, so hooks that the block registers would run after the block.
         earlier_hooks = await sync_to_async(hooks.hook_counts, thread_sensitive=True)()
@@ -297,11 +307,14 @@ class Batch:
         buffered = block.end()
         self._block = None
         if error is None:
+            self._is_storing = True
             try:
                 await sync_to_async(self._store, thread_sensitive=True)(buffered, self._earlier_hooks)
             except BaseException:
                 self._in_doubt = True
                 raise
+            finally:
+                self._is_storing = False
 
     def _store(self, buffered: Sequence[BufferedJob], earlier_hooks: dict[str, int]) -> None:
         """Store the jobs that an async block buffered, in one transaction."""

@@ -22,7 +22,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.keys import shown, stored
 from django_pgbus.queues import delayed
-from django_pgbus.tasks import job_options, tracing
+from django_pgbus.tasks import job_options, middleware, tracing
 from django_pgbus.tasks.outcomes import KeyConflict
 from django_pgbus.uniqueness import keys
 
@@ -51,6 +51,7 @@ class NewBatch:
     properties: str = "{}"
     callbacks: dict[str, Callback] = field(default_factory=dict)
     key: str | None = None
+    context: str = field(default="", repr=False)  # the middleware context of the callbacks, as JSON
 
 
 def open_batch(new: NewBatch) -> int | KeyConflict:
@@ -62,7 +63,7 @@ def open_batch(new: NewBatch) -> int | KeyConflict:
     If another open transaction has taken the key, this waits for that transaction. Locks: none.
     """
     with transaction.atomic(using=database()):
-        callbacks = json.dumps({event: _as_stored(callback) for event, callback in new.callbacks.items()})
+        callbacks = json.dumps({event: _as_stored(callback, new.context) for event, callback in new.callbacks.items()})
         name = "" if new.key is None else new.key
         id: int = sql.OPEN.tuples(
             description=new.description, properties=new.properties, callbacks=callbacks, key=name
@@ -73,11 +74,13 @@ def open_batch(new: NewBatch) -> int | KeyConflict:
     return KeyConflict(key=new.key, holder=keys.holders([stored(new.key)]).get(stored(new.key)))
 
 
-def _as_stored(callback: Callback) -> dict[str, Any]:
-    """Return a callback as a dict. It includes the current tracing headers, because another process will enqueue it."""
+def _as_stored(callback: Callback, context: str) -> dict[str, Any]:
+    """Return a callback as a dict. It includes the context and tracing headers, because another process enqueues it."""
     members = asdict(callback)
     if not callback.options:
         del members[job_options.KEY]
+    if context:
+        members[middleware.KEY] = context
     if not tracing.hooks:
         return members
     about = tracing.Sending(operation="create", destination=callback.queue, task=callback.task)
@@ -183,6 +186,7 @@ def _enqueue_callbacks(row: Any) -> None:
     for event, callback in json.loads(row.callbacks).items():
         if ended.get(event):
             document = job_options.carried(payload, callback.get(job_options.KEY, {}))
+            document = middleware.carried(document, callback.get(middleware.KEY, ""))
             delayed.send(
                 callback["queue"],
                 callback["priority"],

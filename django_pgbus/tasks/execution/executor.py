@@ -31,7 +31,7 @@ from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_s
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle, tracing
 from django_pgbus.tasks.batching import batch
-from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, unstorable
+from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, unstorable, wrapping
 from django_pgbus.tasks.execution.awaiting import (
     await_uncancelled,
     await_while_leased,
@@ -65,7 +65,7 @@ from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
 
 # A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
-_OWN_MODULES: Final = (__name__, await_with_timeout.__module__, asend_safely.__module__)
+_OWN_MODULES: Final = (__name__, wrapping.__name__, await_with_timeout.__module__, asend_safely.__module__)
 
 MAX_CONFLICT_TRIES: Final = 3
 # Seconds to delay a job that could not start for a reason outside the job, such as a database error.
@@ -110,6 +110,8 @@ class Executor:
             # Raises if the stored uniqueness key or limit is unreadable. It was not enforced then, so the job must not
             # run.
             constraints.of(delivery.constraints)
+            if runnable.has_middleware:
+                wrapping.attach(call, runnable)
         except BaseException as error:
             return self._failed_before_call(run, error, limit)
         if options is not NO_OPTIONS and expiry.expires_within(call, 0.0):
@@ -135,17 +137,24 @@ class Executor:
         send_safely(runnable.send_started, call)
         call.began = time.monotonic()
         try:
-            if runnable.policy.transactional:
-                return self._run_transactional(run)
-            value = self._call(run)
-            if type(value) is CoroutineType:
-                value = self._await_returned(run, value)
-            if run.delivery.cancel_seen:
-                raise JobCancelled
-            encoded = "null" if value is None else _encoded(run, value)
+            if call.layers:
+                ended = wrapping.run_inside(call, partial(self._attempt, run), self._watch, self._on_armed)
+            else:
+                ended = self._attempt(run)
         except BaseException as error:
             return self._outcome_of_exception(run, error)
-        return self._succeeded(run, value, encoded)
+        return self._succeeded(run, ended[0], ended[1]) if isinstance(ended, tuple) else ended
+
+    def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
+        """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""
+        if run.runnable.policy.transactional:
+            return self._run_transactional(run)
+        value = self._call(run)
+        if type(value) is CoroutineType:
+            value = self._await_returned(run, value)
+        if run.delivery.cancel_seen:
+            raise JobCancelled
+        return value, "null" if value is None else _encoded(run, value)
 
     async def arun(self, run: JobRun) -> Outcome:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
@@ -186,7 +195,7 @@ class Executor:
         delivery = run.delivery
         armed = timeout is not None or delivery.constraints is not None
         if armed:
-            self._watch.arm(delivery, timeout)
+            self._watch.arm(delivery, timeout and timeout - call.entered_in)
         try:
             delivery.thread = threading.get_ident()
             if armed:

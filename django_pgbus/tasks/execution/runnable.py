@@ -20,6 +20,7 @@ from django.core.signals import setting_changed
 from django.dispatch import Signal
 from django.utils import timezone
 
+from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.postgres.encoding import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
@@ -50,6 +51,7 @@ class Call:
 
     subject: the Event or Entry of a handler, or the TaskResult of a task, which `Runnable.subject_of` creates on demand.
     worker: the id of the worker, set once the arguments have been decoded.
+    layers, entered_in: the middleware of a sync job with its context, and the seconds of the timeout spent entering it.
 
     The repr omits the arguments, because error trackers send the repr of local variables.
     """
@@ -61,6 +63,8 @@ class Call:
     kwargs: dict[str, Any] = field(default_factory=dict, repr=False)
     subject: Any = None
     worker: str | None = None
+    layers: Sequence[tuple[Any, Any]] = field(default=(), repr=False)
+    entered_in: float = 0.0
 
 
 class Runnable:
@@ -69,6 +73,7 @@ class Runnable:
     func: Callable[..., Any]
     is_async: bool
     policy: Policy
+    has_middleware = False
 
     def for_topic(self, topic: str) -> Runnable:
         """Return the runnable for this topic. A stream handler may have different options in each consumer group."""
@@ -311,7 +316,12 @@ def load(delivery: Delivery) -> Runnable:
 def load_path(path: str, kind: str) -> Runnable:
     """Import and cache the runnable of this kind at a dotted path. Import errors propagate."""
     loader: Loader = getattr(loaders, kind)
-    runnable = _loaded[kind][path] = loader(path)
+    runnable = loader(path)
+    # Stream entries carry no context, and pgbus's own jobs must not depend on the project's middleware.
+    runnable.has_middleware = (
+        bool(get_settings().MIDDLEWARE) and kind != "entry" and not path.startswith("django_pgbus.")
+    )
+    _loaded[kind][path] = runnable
     return runnable
 
 

@@ -1,0 +1,156 @@
+"""
+Load the classes in `PGBUS["MIDDLEWARE"]`, and store the context that they capture.
+
+The context is the "context" member of the payload document, with one entry per middleware that captured something:
+
+    {"args":[],"kwargs":{},"context":{"language":"de"}}
+
+It therefore stays with the job through retries and redrives. `execution/wrapping.py` applies the middleware to a run.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any, Final, Literal
+
+from django.core.exceptions import ImproperlyConfigured
+from django.utils.module_loading import import_string
+
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks.payload import decode_value, encode_value
+from django_pgbus.tasks.redaction.scrubbing import MASK
+
+KEY: Final = "context"
+MAX_CONTEXT_BYTES: Final = 16_384  # for all middleware together, as JSON
+
+_QUOTED_KEY: Final = f'"{KEY}"'
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WrappedJob:
+    """The job that a middleware wraps. `path` is the dotted path of its function, and `attempt` starts at 1."""
+
+    id: int
+    kind: Literal["task", "handler"]
+    path: str
+    queue: str
+    attempt: int
+
+
+class Middleware:
+    """
+    The base class of middleware, which carries context such as a tenant from an enqueue or publish to the job's run.
+
+    All threads of a process share one instance, so keep no per-job state on it.
+    """
+
+    #: The key under which the context is stored. It defaults to the dotted path of the class.
+    name: str = ""
+
+    def capture(self) -> Any:
+        """Return the JSON value to store with the job that is being enqueued, or None to store nothing."""
+        return None
+
+    def wrap(self, context: Any, job: WrappedJob) -> AbstractContextManager[Any]:
+        """Return a context manager to run the job in. `context` is what `capture()` returned, or None."""
+        return contextlib.nullcontext()
+
+    def awrap(self, context: Any, job: WrappedJob) -> AbstractAsyncContextManager[Any]:
+        """Return an async context manager to run an async job in. By default, it enters `wrap()` in the event loop."""
+        return _in_event_loop(self.wrap(context, job))
+
+
+@contextlib.asynccontextmanager
+async def _in_event_loop(manager: AbstractContextManager[Any]) -> AsyncIterator[None]:
+    with manager:
+        yield
+
+
+def installed() -> dict[str, Middleware]:
+    """Return the middleware by name, outermost first. Raises ImproperlyConfigured if an entry cannot be loaded."""
+    return _load_all(get_settings().MIDDLEWARE)
+
+
+@lru_cache(maxsize=1)
+def _load_all(paths: tuple[str, ...]) -> dict[str, Middleware]:
+    found: dict[str, Middleware] = {}
+    for path in paths:
+        instance = _load(path)
+        name = instance.name or f"{type(instance).__module__}.{type(instance).__qualname__}"
+        if not isinstance(name, str):
+            raise _invalid(path, f"must have a string as its name, got {short_repr(name)}")
+        if name in found:
+            raise _invalid(path, f"has the name {name!r}, which an earlier entry already uses")
+        found[name] = instance
+    return found
+
+
+def _load(path: str) -> Middleware:
+    try:
+        found = import_string(path)
+    except Exception as error:
+        raise _invalid(path, f"cannot be imported ({type(error).__name__}: {error})") from error
+    if not (isinstance(found, type) and issubclass(found, Middleware)):
+        raise _invalid(path, "is not a subclass of django_pgbus.middleware.Middleware")
+    try:
+        return found()
+    except Exception as error:
+        raise _invalid(path, f"cannot be created without arguments ({type(error).__name__}: {error})") from error
+
+
+def _invalid(path: str, problem: str) -> ImproperlyConfigured:
+    return ImproperlyConfigured(f"{path!r} in PGBUS['MIDDLEWARE'] {problem}.")
+
+
+# --- context in the JSON payload ------------------------------------------------------------------
+
+
+def capture() -> str:
+    """
+    Return the context of all middleware as a JSON object, or "" if there is none.
+
+    An exception from a middleware propagates. Raises InvalidPayload if the context is not JSON or is too large.
+    """
+    values = {name: value for name, one in installed().items() if (value := one.capture()) is not None}
+    if not values:
+        return ""
+    text = encode_value(values, KEY, "The middleware context takes")
+    if (size := len(text.encode())) > MAX_CONTEXT_BYTES:
+        largest = max(values, key=lambda name: len(encode_value(values[name], KEY, "")))
+        raise InvalidPayload(
+            f"The middleware context takes {size:,} bytes as JSON, most of it from {largest!r}; the limit is "
+            f"{MAX_CONTEXT_BYTES:,}. Capture a key instead of the data.",
+            path=f"{KEY}[{largest!r}]",
+        )
+    # Escape other characters, so that a database of any encoding can store the context.
+    return text if text.isascii() else json.dumps(json.loads(text), separators=(",", ":"))
+
+
+def carried(document: str, context: str) -> str:
+    """Return `document`, a non-empty JSON object, with the result of `capture()` appended. Add tracing headers later."""
+    return f"{document[:-1]},{_QUOTED_KEY}:{context}}}" if context else document
+
+
+def context_in(document: str) -> dict[str, Any]:
+    """Return the context in a stored payload, by middleware name. Raises InvalidPayload if it is malformed."""
+    if _QUOTED_KEY not in document:
+        return {}
+    # Parse the whole document, because an argument may have a key of the same name.
+    members = decode_value(document)
+    found = members.get(KEY, {}) if isinstance(members, dict) else None
+    if not isinstance(found, dict):
+        raise InvalidPayload("The stored middleware context is malformed: expected a JSON object.")
+    return found
+
+
+def without_context(document: str) -> str:
+    """Return a malformed payload for display, masked from the first place where the context could begin."""
+    before, key, _ = document.partition(_QUOTED_KEY)
+    return f"{before}{key}:{MASK}" if key else document
