@@ -60,6 +60,7 @@ if TYPE_CHECKING:
     from django_pgbus.tasks.cancelling import acancel, cancel, is_cancelled
     from django_pgbus.tasks.decorators import debounce, ensures_uniqueness, limits_concurrency
     from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
+    from django_pgbus.tasks.pausing import apause_queue, aresume_queue, pause_queue, resume_queue
     from django_pgbus.tasks.progress import JobProgress, aget_progress, areport_progress, get_progress, report_progress
     from django_pgbus.tasks.task import task
     from django_pgbus.tasks.waiting import await_for_result, wait_for_result
@@ -102,10 +103,12 @@ __all__ = [
     "acurrent_batch",
     "aenqueue_many",
     "aget_progress",
+    "apause_queue",
     "apause_schedule",
     "apublish",
     "apublish_many",
     "areport_progress",
+    "aresume_queue",
     "aresume_schedule",
     "arun_schedule",
     "aschedule",
@@ -121,11 +124,13 @@ __all__ = [
     "get_progress",
     "is_cancelled",
     "limits_concurrency",
+    "pause_queue",
     "pause_schedule",
     "publish",
     "publish_many",
     "recurring",
     "report_progress",
+    "resume_queue",
     "resume_schedule",
     "run_schedule",
     "schedule",
@@ -150,6 +155,10 @@ _MODULE_BY_NAME = {
     "report_progress": "tasks.progress",
     "await_for_result": "tasks.waiting",
     "wait_for_result": "tasks.waiting",
+    "apause_queue": "tasks.pausing",
+    "aresume_queue": "tasks.pausing",
+    "pause_queue": "tasks.pausing",
+    "resume_queue": "tasks.pausing",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
     "consume": "streams.consumers",

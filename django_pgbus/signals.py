@@ -79,8 +79,9 @@ jobs_handed_back = Signal()  # count
 # The enqueueing process could not notify workers. They will find the jobs at their next poll.
 wake_failed = Signal()  # exception
 
-# A queue was paused. Sent by the process that paused it.
-queue_paused = Signal()  # queue, by
+# A queue was paused. Sent by the process that paused it. `until` is the end of a timed pause, or None. No signal is
+# sent when that time comes.
+queue_paused = Signal()  # queue, by, until
 
 # A queue was resumed. Sent by the process that resumed it.
 queue_resumed = Signal()  # queue, by

@@ -220,6 +220,9 @@ def state_of(queue: QueueStats, serving: int) -> dict[str, Any]:
     if queue.paused:
         by = queue.paused_by or gettext("an unknown user")
         since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.timestamp(queue.paused_at)}
+        if queue.paused_until is not None:
+            text = gettext("until %(time)s, by %(person)s") if queue.paused_by else gettext("until %(time)s")
+            since = text % {"person": by, "time": formatting.timestamp(queue.paused_until)}
         return {"kind": "waiting", "state": gettext("paused"), "detail": since}
     if not serving and (queue.ready or queue.running or queue.delayed):
         return {

@@ -138,8 +138,11 @@ def _wake_failed(*, exception: BaseException, **kwargs: Any) -> None:
 
 
 @logs_signal(signals.queue_paused)
-def _queue_paused(*, queue: str, by: str, **kwargs: Any) -> None:
-    logger.info("Queue %s paused by %s.", queue, by or "code")
+def _queue_paused(*, queue: str, by: str, until: object = None, **kwargs: Any) -> None:
+    if until is None:
+        logger.info("Queue %s paused by %s.", queue, by or "code")
+    else:
+        logger.info("Queue %s paused by %s until %s.", queue, by or "code", until)
 
 
 @logs_signal(signals.queue_resumed)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Any, Final
 from uuid import UUID
@@ -16,6 +16,7 @@ from django_pgbus.queues.message import Token
 
 MAX_NAME_LENGTH: Final = 200
 MAX_HELD_SCAN_ROWS: Final = 5_000  # the most rows that `held_by` reads for each queue and priority
+MAX_TIMED_PAUSE: Final = timedelta(days=366)
 RESERVED_CHARACTERS: Final = frozenset("*,;:!")
 CONTROL_CHARACTERS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 # The next two messages are stored in a job's error history, in place of a traceback, when its run is cut short.
@@ -99,6 +100,30 @@ def held_by(worker: UUID) -> list[Token]:
 def pause(queue: str, by: str = "") -> None:
     """Pause a queue. Workers stop claiming from it within a second, and running jobs finish. Locks: queue_states."""
     sql.PAUSE.count(queue=check_name(queue), by=by[:200])
+
+
+def pause_until(queue: str, until: datetime | timedelta, by: str = "") -> datetime | None:
+    """Pause a queue for a while. Return when the pause ends, or None if the call changed nothing. Locks: queue_states."""
+    _check_until(until)
+    row = sql.PAUSE_UNTIL.row(
+        queue=check_name(queue),
+        by=by[:200],
+        until=until if isinstance(until, datetime) else None,
+        seconds=max(0.0, until.total_seconds()) if isinstance(until, timedelta) else None,
+    )
+    return None if row is None else row.paused_until
+
+
+def _check_until(until: object) -> None:
+    if not isinstance(until, (datetime, timedelta)):
+        raise TypeError(f"until must be an aware datetime or a timedelta, got {type(until).__name__}.")
+    if isinstance(until, datetime) and until.utcoffset() is None:
+        raise ValueError(f"until must be an aware datetime or a timedelta, got the naive datetime {until}.")
+    if (until - datetime.now(UTC) if isinstance(until, datetime) else until) > MAX_TIMED_PAUSE:
+        raise ValueError(
+            f"until must be at most {MAX_TIMED_PAUSE.days} days away, got {until}. Omit it to pause the queue until "
+            "it is resumed."
+        )
 
 
 def resume(queue: str) -> bool:

@@ -52,6 +52,7 @@ class QueueStats:
     next_due: float | None
     paused_at: datetime | None
     paused_by: str
+    paused_until: datetime | None = None  # the end of a timed pause
 
     @property
     def paused(self) -> bool:
@@ -81,10 +82,11 @@ class QueueTotals:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueuePause:
-    """When a queue was paused, and by whom."""
+    """When a queue was paused, by whom, and until when if the pause is timed."""
 
     at: datetime
     by: str
+    until: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,7 +135,11 @@ def names(most: int = MAX_QUEUES) -> list[str]:
 def pauses() -> Pauses:
     """Return the queues that are currently paused."""
     rows = stats_sql.PAUSES.rows(most=MAX_QUEUES)
-    paused = {row.queue: QueuePause(at=row.paused_at, by=row.paused_by) for row in rows if row.queue is not None}
+    paused = {
+        row.queue: QueuePause(at=row.paused_at, by=row.paused_by, until=row.paused_until)
+        for row in rows
+        if row.queue is not None
+    }
     return Pauses(now=rows[0].now, queues=paused)
 
 
@@ -171,6 +177,7 @@ def _queue_stats(row: Any) -> QueueStats:
         next_due=row.next_due,
         paused_at=row.paused_at,
         paused_by=row.paused_by,
+        paused_until=row.paused_until,
     )
 
 

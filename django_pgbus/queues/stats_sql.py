@@ -158,11 +158,13 @@ QUEUES = Statement(
                    LIMIT (SELECT of_queue FROM share) + 1
                ) AS counted
            ) AS dead,
-           state.paused_at,
+           coalesce(state.paused_at, state.timed_pause_at) AS paused_at,
+           CASE WHEN state.paused_at IS NULL THEN state.paused_until END AS paused_until,
            coalesce(state.paused_by, '') AS paused_by
     FROM known
     LEFT JOIN front ON front.queue = known.queue
     LEFT JOIN pgbus_queue_states AS state ON state.queue = known.queue
+        AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
     ORDER BY known.queue
     """
 )
@@ -242,12 +244,13 @@ NAMES = Statement(
 # paused.
 PAUSES = Statement(
     sql="""
-    SELECT clock.now, state.queue, state.paused_at, state.paused_by
+    SELECT clock.now, state.queue, state.paused_at, state.paused_until, state.paused_by
     FROM (SELECT statement_timestamp() AS now) AS clock
     LEFT JOIN (
-        SELECT queue, paused_at, paused_by
+        SELECT queue, coalesce(paused_at, timed_pause_at) AS paused_at, paused_by,
+               CASE WHEN paused_at IS NULL THEN paused_until END AS paused_until
         FROM pgbus_queue_states
-        WHERE paused_at IS NOT NULL
+        WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
         ORDER BY queue
         LIMIT %(most)s::int
     ) AS state ON true

@@ -127,7 +127,9 @@ ADMIT = Statement(
            entering.priority,
            entering.enqueued_at,
            entering.parks,
-           entering.queue = ANY (ARRAY(SELECT queue FROM pgbus_queue_states WHERE paused_at IS NOT NULL)) AS is_paused,
+           entering.queue = ANY (ARRAY(
+               SELECT queue FROM pgbus_queue_states WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
+           )) AS is_paused,
            ready.position,
            CASE WHEN entering.later THEN extract(epoch FROM entering.due_at - statement_timestamp())::float8 END
                AS due_in

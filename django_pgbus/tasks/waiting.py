@@ -72,7 +72,7 @@ async def await_for_result(result_or_id: AnyTaskResult | str | int, timeout: flo
 
 def _pauses(result_or_id: object, timeout: object) -> Iterator[float]:
     """Check the arguments and return the pauses between polls. The iterator raises TimeoutError when time is up."""
-    if isinstance(result_or_id, bool) or not isinstance(result_or_id, (AnyTaskResult, str, int)):
+    if isinstance(result_or_id, bool) or not isinstance(result_or_id, (TaskResult, str, int)):
         raise TypeError(f"Expected a task result or its id, got {type(result_or_id).__name__}.")
     seconds = _checked_timeout(timeout)
     deadline = time.monotonic() + seconds
@@ -100,7 +100,7 @@ def _finished(result_or_id: AnyTaskResult | str | int) -> AnyTaskResult | None:
     """Return the job's result if it has finished, otherwise None. Raise where waiting for it is refused."""
     id: Any = result_or_id
     alias = DEFAULT_TASK_BACKEND_ALIAS
-    if isinstance(result_or_id, AnyTaskResult):
+    if isinstance(result_or_id, TaskResult):
         if result_or_id.is_finished:
             return result_or_id
         id, alias = result_or_id.id, result_or_id.backend

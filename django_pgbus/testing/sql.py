@@ -65,7 +65,7 @@ PAUSED = Statement(
     sql="""
     SELECT queue
     FROM pgbus_queue_states
-    WHERE paused_at IS NOT NULL
+    WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
     """
 )
 

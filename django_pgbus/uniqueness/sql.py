@@ -102,7 +102,7 @@ FIND_EXPIRED = Statement(
               SELECT 1
               FROM pgbus_queue_states AS state
               WHERE state.queue = held.queue
-                AND state.paused_at IS NOT NULL
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
           )
       )
       AND NOT EXISTS (

@@ -63,6 +63,13 @@ def reports_unstorable_text():
     report_progress(0, 1, "a\x00b\ud800" + "c" * 100_000)
 
 
+@task
+def reports_from_a_thread():
+    helper = threading.Thread(target=report_progress, args=(1, 3))
+    helper.start()
+    helper.join()
+
+
 def shown(job):
     progress = get_progress(job)
     return progress and (progress.done, progress.total, progress.message)
@@ -227,6 +234,11 @@ class TestInAWorker:
                 may_finish.set()
         result.refresh()
         assert (result.status, shown(result)) == ("SUCCESSFUL", (2, 2, "all"))
+
+    def test_async_tasks_and_threads_of_a_task_can_report(self):
+        results = [counts_async.enqueue(), reports_from_a_thread.enqueue()]
+        run_burst()
+        assert [shown(result) for result in results] == [(1, 4, "rows"), (1, 3, "")]
 
     def test_a_locked_table_does_not_hold_up_the_job(self):
         result = counts.enqueue(2)

@@ -33,6 +33,7 @@ from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.progress_bar import progress_bar
 from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
@@ -41,6 +42,7 @@ from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.observability import key_names
+from django_pgbus.progress import store as progress
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import MAX_COUNT, pauses
 from django_pgbus.tasks import stats
@@ -235,6 +237,7 @@ class AllJobsAdmin(BaseJobAdmin):
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
         jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
         now = job_status.read_snapshot()
+        reported = progress.read(job.id for job in jobs if job.state == "running")
         paths = {(job.task, job_labels.is_event_copy(job)) for job in jobs}
         codes = {(path, of_event): job_labels.code_at(path, of_event=of_event) for path, of_event in paths}
         for job in jobs:
@@ -250,6 +253,7 @@ class AllJobsAdmin(BaseJobAdmin):
                 "topic": _topic(job),
                 "queue": formatting.printable(job.queue),
                 "standing": status,
+                "progress": progress_bar(job.id, reported.get(job.id), status, in_list=True),
                 "why": job_labels.why(job, status, code),
                 "key": job_labels.key(job),
                 "key_url": self.link(request, Semaphore, q=payloads.key_reference(job.key, job.constraints))

@@ -27,6 +27,7 @@ from django_pgbus.admin.common.markup import path_html, status_html
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.labels import code_at
+from django_pgbus.admin.jobs.progress_bar import progress_bar
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
 from django_pgbus.admin.jobs.timeline import timeline
 from django_pgbus.batches.models import Batch
@@ -35,6 +36,7 @@ from django_pgbus.conf import database
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus, Text
 from django_pgbus.observability import key_names
+from django_pgbus.progress import store as progress
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
@@ -139,8 +141,11 @@ class BaseJobAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
-        """Return the job's status label."""
-        return status_html(obj.standing)
+        """Return the job's status label, and its progress if it is running and has reported any."""
+        if obj.progress is None or not isinstance(obj, Message):
+            return status_html(obj.standing)
+        bar = progress_bar(obj.pk, obj.progress, obj.standing, in_list=True)
+        return format_html("{} {}", status_html(obj.standing), bar)
 
     @admin.display(description=_("enqueued at"))
     def enqueued(self, obj: Any) -> str:
@@ -156,7 +161,9 @@ class BaseJobAdmin(EventCopiesAdmin):
         situation = job_status.read_snapshot()
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
         masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
+        reported = progress.read(row.pk for row in rows if _may_have_progress(row))
         for row in rows:
+            row.progress = reported.get(row.pk)
             if row.pk in masked:
                 row.constraints = masked[row.pk]
             row.found_task = found[_import_key(row)]
@@ -184,6 +191,7 @@ class BaseJobAdmin(EventCopiesAdmin):
             "title": gettext("Job %(id)s") % {"id": job.pk},
             "subtitle": formatting.printable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
             "pgbus_standing": job.standing,
+            "pgbus_progress": progress_bar(job.pk, job.progress, job.standing),
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
             "pgbus_timeline": timeline(job, _failed_attempts(job)),
@@ -286,6 +294,11 @@ class BaseJobAdmin(EventCopiesAdmin):
             return {}
         url = self.link(request, TABLES[found.state], "change", quote(pk))
         return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
+
+
+def _may_have_progress(row: Any) -> bool:
+    """Return whether the job is running or has ended. A waiting job has no progress."""
+    return row.leased_until is not None if isinstance(row, Message) else isinstance(row, (Archived, DeadLetter))
 
 
 def _import_key(row: Any) -> tuple[str, bool]:

@@ -20,7 +20,7 @@ FIND_PROMOTABLE = Statement(
               SELECT 1
               FROM pgbus_queue_states AS state
               WHERE state.queue = blocked.queue
-                AND state.paused_at IS NOT NULL
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
           )
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT 1
@@ -105,7 +105,7 @@ CANDIDATES = Statement(
               SELECT 1
               FROM pgbus_queue_states AS state
               WHERE state.queue = blocked.queue
-                AND state.paused_at IS NOT NULL
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
           )
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT greatest(0, least(%(at_once)s::int, wanted.most - cardinality(held.ordinals)))
@@ -303,7 +303,7 @@ NEXT_FOR_KEY = Statement(
               SELECT 1
               FROM pgbus_queue_states AS state
               WHERE state.queue = blocked.queue
-                AND state.paused_at IS NOT NULL
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
           )
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT 1

@@ -74,10 +74,12 @@ BACKLOGS = Statement(
     )
     SELECT counted.queue,
            least(counted.jobs, %(counted)s::bigint) AS jobs,
-           state.paused_at,
+           coalesce(state.paused_at, state.timed_pause_at) AS paused_at,
+           CASE WHEN state.paused_at IS NULL THEN state.paused_until END AS paused_until,
            state.paused_by
     FROM counted
     LEFT JOIN pgbus_queue_states AS state ON state.queue = counted.queue
+        AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
     WHERE counted.jobs > 0
     ORDER BY counted.queue
     LIMIT 1000

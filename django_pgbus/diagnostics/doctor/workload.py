@@ -69,7 +69,9 @@ def queues() -> Findings:
                 Grade.WARN,
                 "queues",
                 f"{row.queue!r} is paused{f' by {row.paused_by}' if row.paused_by else ''}, {jobs} waiting",
-                "Resume it on the Queues page of the admin.",
+                f"The pause ends at {row.paused_until:%Y-%m-%d %H:%M:%S%z}. Resume it earlier on the admin's Queues page."
+                if row.paused_until
+                else "Resume it on the Queues page of the admin.",
                 row.queue,
             )
         elif _served(row.queue, queue_groups):

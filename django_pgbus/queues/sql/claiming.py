@@ -71,7 +71,7 @@ POLL = Statement(
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
     UNION ALL
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
-           CASE WHEN state.paused_at IS NULL THEN 0 ELSE 1 END
+           CASE WHEN state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp() THEN 1 ELSE 0 END
     FROM (
         SELECT queue, priority, suspect
         FROM pgbus_levels
@@ -84,7 +84,7 @@ POLL = Statement(
     FROM (
         SELECT queue
         FROM pgbus_queue_states
-        WHERE paused_at IS NOT NULL
+        WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
         ORDER BY queue
         LIMIT 10000
     ) AS stopped

@@ -205,13 +205,41 @@ DISCARD_DEAD = Statement(
     locks=("dead_letters",),
 )
 
+# Pauses a queue until it is resumed. This replaces a timed pause.
 PAUSE = Statement(
     sql="""
     INSERT INTO pgbus_queue_states AS state (queue, paused_at, paused_by)
     VALUES (%(queue)s::text, statement_timestamp(), %(by)s::text)
     ON CONFLICT (queue) DO UPDATE
     SET paused_at = coalesce(state.paused_at, excluded.paused_at),
-        paused_by = CASE WHEN state.paused_at IS NULL THEN excluded.paused_by ELSE state.paused_by END
+        paused_by = CASE WHEN state.paused_at IS NULL THEN excluded.paused_by ELSE state.paused_by END,
+        timed_pause_at = NULL,
+        paused_until = NULL
+    """,
+    locks=("queue_states",),
+)
+
+# Pauses a queue until a given time, and returns that time. Returns no row, and changes nothing, if the time has passed,
+# or if the queue has a manual pause or a timed one that lasts longer. Nothing is written when the pause ends: every
+# reader compares `paused_until` with the clock.
+PAUSE_UNTIL = Statement(
+    sql="""
+    INSERT INTO pgbus_queue_states AS state (queue, timed_pause_at, paused_until, paused_by)
+    SELECT %(queue)s::text, statement_timestamp(), asked.until, %(by)s::text
+    FROM (
+        SELECT coalesce(%(until)s::timestamptz, statement_timestamp() + make_interval(secs => %(seconds)s::float8))
+    ) AS asked (until)
+    WHERE asked.until > statement_timestamp()
+    ON CONFLICT (queue) DO UPDATE
+    SET timed_pause_at = CASE
+            WHEN state.paused_until > statement_timestamp() THEN state.timed_pause_at
+            ELSE excluded.timed_pause_at
+        END,
+        paused_until = excluded.paused_until,
+        paused_by = excluded.paused_by
+    WHERE state.paused_at IS NULL
+      AND (state.paused_until IS NULL OR state.paused_until < excluded.paused_until)
+    RETURNING paused_until
     """,
     locks=("queue_states",),
 )
@@ -220,9 +248,11 @@ RESUME = Statement(
     sql="""
     UPDATE pgbus_queue_states
     SET paused_at = NULL,
+        timed_pause_at = NULL,
+        paused_until = NULL,
         paused_by = ''
     WHERE queue = %(queue)s::text
-      AND paused_at IS NOT NULL
+      AND (paused_at IS NOT NULL OR paused_until > statement_timestamp())
     """,
     locks=("queue_states",),
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from django.db import transaction
@@ -170,11 +170,22 @@ def find(id: int) -> FoundJobRow | None:
     return row
 
 
-def pause_queue(name: str, by: str = "") -> None:
-    """Pause a queue, so that workers stop claiming from it within a second. Locks: queue_states."""
-    queue.pause(name, by)
+def pause_queue(name: str, by: str = "", *, until: datetime | timedelta | None = None) -> None:
+    """
+    Pause a queue, so that workers stop claiming from it within a second. Running jobs finish.
+
+    With `until`, an aware datetime or a timedelta, the pause ends by itself. It never shortens a pause that is already in
+    effect. Without `until`, the pause lasts until resume_queue(). `by` is shown in the admin.
+
+    Locks: queue_states.
+    """
+    ends = None
+    if until is None:
+        queue.pause(name, by)
+    elif (ends := queue.pause_until(name, until, by)) is None:
+        return
     wake.once_committed(lambda: wake.notify([["queue", name]]))
-    signals.queue_paused.send_robust(sender=None, queue=name, by=by)
+    signals.queue_paused.send_robust(sender=None, queue=name, by=by, until=ends)
 
 
 def resume_queue(name: str, by: str = "") -> bool:

@@ -16,6 +16,7 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.payloads import AttemptInfo
+from django_pgbus.progress import store as progress
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.stats import Page
@@ -25,6 +26,16 @@ Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty
 Part = Annotated[
     inputs.Text, Field(description="Only jobs whose task path or event topic contains this string. Empty for all.")
 ]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProgressInfo:
+    """The progress that a running or finished job last reported. `message` is redacted whenever payloads are."""
+
+    done: int
+    total: int
+    message: str
+    updated_at: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +65,7 @@ class JobSummary:
     event_id: UUID | None
     topic: str | None
     batch: int | None
+    progress: ProgressInfo | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,6 +121,7 @@ class JobInfo:
     result: str | None
     failed_attempts: list[AttemptInfo]
     redaction: str
+    progress: ProgressInfo | None
 
 
 def pgbus_jobs(
@@ -170,6 +183,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
         result=carried.result,
         failed_attempts=carried.attempts,
         redaction=payloads.why_redacted(include_payload),
+        progress=_progress(progress.read([job.id]).get(job.id), show_message=payloads.may_show(include_payload)),
     )
 
 
@@ -191,7 +205,20 @@ def worker_name(job: Any, situation: SystemSnapshot) -> str:
 
 def _listed(page: Page) -> Jobs:
     situation = job_status.read_snapshot()
-    return Jobs(jobs=[_one(job, situation) for job in key_names.masked_jobs(page.jobs)], next=page.next)
+    reported = progress.read(job.id for job in page.jobs)
+    jobs = [_one(job, situation, reported.get(job.id)) for job in key_names.masked_jobs(page.jobs)]
+    return Jobs(jobs=jobs, next=page.next)
+
+
+def _progress(reported: progress.JobProgress | None, *, show_message: bool) -> ProgressInfo | None:
+    if reported is None:
+        return None
+    return ProgressInfo(
+        done=reported.done,
+        total=reported.total,
+        message=formatting.safe_text(reported.message) if show_message or not reported.message else payloads.REDACTED,
+        updated_at=formatting.known_utc(reported.updated_at),
+    )
 
 
 def _masked_or_stored(job: stats.ListedJob) -> str:
@@ -199,7 +226,7 @@ def _masked_or_stored(job: stats.ListedJob) -> str:
     return name if payloads.MASK in name else job.key
 
 
-def _one(job: stats.ListedJob, situation: SystemSnapshot) -> JobSummary:
+def _one(job: stats.ListedJob, situation: SystemSnapshot, reported: progress.JobProgress | None) -> JobSummary:
     """Convert a job to its entry in the job list of an MCP response."""
     status = describe_status(job, situation)
     return JobSummary(
@@ -220,4 +247,5 @@ def _one(job: stats.ListedJob, situation: SystemSnapshot) -> JobSummary:
         event_id=job.event_id,
         topic=None if job.topic is None else formatting.name(job.topic),
         batch=job.batch_id,
+        progress=_progress(reported, show_message=False),
     )

@@ -24,6 +24,7 @@ class Queue:
 
     `oldest_ready_seconds` is how long its oldest ready job has waited. `next_due_seconds` is the time until the next
     delayed job is due, negative if it is overdue. `workers` lists the workers that currently serve the queue.
+    `paused_until` is when a timed pause ends by itself; it is null for a manual pause.
     """
 
     name: str
@@ -36,6 +37,7 @@ class Queue:
     next_due_seconds: float | None
     paused_at: datetime | None
     paused_by: str
+    paused_until: datetime | None
     workers: list[str]
 
 
@@ -84,6 +86,7 @@ def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Queue:
         next_due_seconds=formatting.rounded(queue.next_due),
         paused_at=formatting.utc(queue.paused_at),
         paused_by=formatting.name(queue.paused_by),
+        paused_until=formatting.utc(queue.paused_until),
         workers=[formatting.name(worker.name) for worker in serving[: inputs.MAX_ROWS]],
     )
 

@@ -316,7 +316,10 @@ def _paused_by(context: JobFacts) -> str:
     if pause is None:
         return ""
     by = f" by {formatting.name(pause.by)}" if pause.by else ""
-    return f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.format_timestamp(pause.at)}."
+    ends = f" The pause ends by itself at {formatting.format_timestamp(pause.until)}." if pause.until else ""
+    return (
+        f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.format_timestamp(pause.at)}.{ends}"
+    )
 
 
 def _key(context: JobFacts) -> str:
