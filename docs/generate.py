@@ -650,6 +650,16 @@ COLUMNS = {
         "min, and above.",
         "wait": "A histogram of times in the queue, with the same bounds.",
     },
+    "pgbus_progress": {
+        "job_id": "The job that reported the progress.",
+        "delivery": "The job's delivery number at that time. The row is ignored once the job is claimed again.",
+        "check_at": "When a sweep next checks whether the row can be deleted.",
+    },
+    "pgbus_queue_states": {
+        "paused_at": "When the queue was paused until further notice. NULL during a timed pause.",
+        "timed_pause_at": "When the latest timed pause began.",
+        "paused_until": "When the latest timed pause ends or ended.",
+    },
     "pgbus_subscriptions": {
         "priority": "The default priority of the handler's jobs.",
         "prefix": "The pattern's words before the first wildcard, for index lookups.",
