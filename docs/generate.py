@@ -205,12 +205,14 @@ def _quoted(message: str, hint: str) -> str:
 def declaring() -> str:
     """Return the options of `Unique` and `Limit`, from their fields and docstrings."""
     from django_pgbus.concurrency.policy import Limit
+    from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.uniqueness.policy import Unique
 
     parts = []
     for declared, decorator, option in (
         (Unique, "ensures_uniqueness", "unique"),
         (Limit, "limits_concurrency", "limit"),
+        (Debounce, "debounce", "debounce"),
     ):
         first, _, more = inspect.cleandoc(declared.__doc__ or "").partition("\n\n")
         meanings = _meanings(more)
@@ -584,6 +586,7 @@ COLUMNS = {
     },
     "pgbus_delayed": {
         "due_at": "When the job moves to its queue.",
+        "debounce_key": "For a debounced job, a hash of its task and key. Calls with the same hash update this row.",
     },
     "pgbus_blocked_executions": {
         "due_at": "When a delayed job becomes eligible to run.",
@@ -864,7 +867,7 @@ def layers() -> str:
 
 def transitions() -> str:
     """Return the functions that change the state of a job or a batch, with the locks that they take."""
-    modules = ("enqueueing", "acquiring", "completing", "releasing", "recovery", "operations")
+    modules = ("enqueueing", "debouncing", "acquiring", "completing", "releasing", "recovery", "operations")
     homes = (*(PACKAGE / f"tasks/lifecycle/{name}.py" for name in modules), PACKAGE / "tasks/batching/finish.py")
     rows = []
     for function in (node for home in homes for node in ast.parse(home.read_text(encoding="utf-8")).body):

@@ -193,6 +193,7 @@ def test_what_is_delayed_says_what_it_waits_for(admin_client: Client) -> None:
         "scheduled": rows.a_delayed(),
         "retrying": rows.a_delayed(reason="retry"),
         "snoozed": rows.a_delayed(reason="snoozed"),
+        "debounced": rows.a_delayed(reason="debounced"),
         "overdue": rows.a_delayed(due_at=rows.now() - timedelta(minutes=1)),
     }
     assert states(admin_client, "delayed") == {job.pk: state for state, job in jobs.items()}

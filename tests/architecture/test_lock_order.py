@@ -205,6 +205,7 @@ def pairs(*deliveries: Any) -> list[tuple[int, int]]:
 CALLS: dict[str, Callable[[World], Any]] = {
     "enqueue": lambda w: lifecycle.enqueue(work(due=timedelta(hours=1))),
     "enqueue_many": lambda w: lifecycle.enqueue_many(work(), ["{}"] * 3),
+    "enqueue_debounced": lambda w: lifecycle.enqueue_debounced({"key": work()}, timedelta(hours=1), None),
     "enter": lambda w: unique_or_error.enqueue("new"),
     "redrive": lambda w: lifecycle.redrive([w.dead.id, w.limited_dead]),
     "let_in": lambda w: (w.make_room(), lifecycle.let_in(["limit-gone"], ["runs"])),

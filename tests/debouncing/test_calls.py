@@ -1,11 +1,12 @@
 """How the calls of a debounced task are merged, alone and together with other features."""
 
 from datetime import timedelta
+from decimal import Decimal
 
 import pytest
 from asgiref.sync import async_to_sync
 
-from django_pgbus import Batch, InvalidKey, Limit, Unique, debounce, enqueue_many, task
+from django_pgbus import Batch, InvalidKey, Limit, Unique, cancel, debounce, enqueue_many, task
 from django_pgbus.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask, task_enqueued
@@ -68,10 +69,17 @@ def test_keys_and_tasks_are_independent():
     assert values() == [1, 2, 3]
 
 
-@pytest.mark.parametrize("stage", ["ready", "running", "retrying", "snoozed", "run now", "discarded"])
+@pytest.mark.parametrize("stage", ["ready", "running", "retrying", "snoozed", "run now", "discarded", "cancelled"])
 def test_a_call_after_the_wait_makes_a_new_job(stage):
     first = reindex.enqueue("a", 1)
-    {"run now": lifecycle.run_now, "discarded": lifecycle.discard}.get(stage, lambda _: move(first))([int(first.id)])
+    if stage == "run now":
+        lifecycle.run_now([int(first.id)])
+    elif stage == "discarded":
+        lifecycle.discard([int(first.id)])
+    elif stage == "cancelled":
+        assert cancel(first)
+    else:
+        move(first)
     if stage == "running":
         claim_one()
     elif stage == "retrying":
@@ -147,6 +155,12 @@ def test_expiry_counts_from_the_postponed_due_time():
         assert options.deadline(job.enqueued_at) == pytest.approx(job.due_at.timestamp() + 30, abs=0.001, rel=0)
         assert options.max_attempts == 2
     assert values() == [{"options": {"due_in": 3}}]
+
+
+def test_typed_arguments_are_replaced_with_their_types():
+    reindex.enqueue("a", Decimal("1.5"))
+    reindex.enqueue("a", timedelta(seconds=2))
+    assert values() == [timedelta(seconds=2)]
 
 
 def test_the_key_is_stored_only_as_a_hash():

@@ -7,6 +7,7 @@ import pkgutil
 import re
 
 import pytest
+from django.apps import apps
 from django.db import DatabaseError, migrations
 
 import django_pgbus.migrations
@@ -193,7 +194,10 @@ def test_the_doctor_knows_everything_that_migrations_make_by_hand():
     }
     assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
     assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {sequences.IDS, sequences.POSITIONS}
-    assert not re.findall(r"CREATE (?:UNIQUE )?INDEX|CREATE TRIGGER", text)
+    assert "CREATE TRIGGER" not in text
+    ours = apps.get_app_config("pgbus").get_models()
+    expected = {index.name for model in ours for index in schema._expected_indexes(model)}
+    assert set(re.findall(r"CREATE (?:UNIQUE )?INDEX (?:CONCURRENTLY )?(\w+)", text)) <= expected
     room = re.findall(r"ALTER TABLE (\w+) SET \(\s*fillfactor = (\d+)", text)
     assert {table: int(factor) for table, factor in room} == vacuum.FILLFACTORS
 
