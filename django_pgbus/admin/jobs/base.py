@@ -142,7 +142,7 @@ class BaseJobAdmin(EventCopiesAdmin):
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
         """Return the job's status label, and its progress if it is running and has reported any."""
-        if obj.progress is None or not isinstance(obj, Message):
+        if obj.progress is None or self.model is not Message:
             return status_html(obj.standing)
         bar = progress_bar(obj.pk, obj.progress, obj.standing, in_list=True)
         return format_html("{} {}", status_html(obj.standing), bar)
