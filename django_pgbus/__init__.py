@@ -38,6 +38,7 @@ if TYPE_CHECKING:
         TaskSuperseded,
         TaskTimeout,
     )
+    from django_pgbus.middleware import Middleware
     from django_pgbus.schedules.jobs import current_slot
     from django_pgbus.schedules.operations import (
         apause_schedule,
@@ -91,6 +92,7 @@ __all__ = [
     "JobNotUnique",
     "JobProgress",
     "Limit",
+    "Middleware",
     "PgbusBackend",
     "ScheduleDoesNotExist",
     "Snooze",
@@ -180,6 +182,7 @@ _MODULE_BY_NAME = {
     "Debounce": "debouncing.policy",
     "debounce": "tasks.decorators",
     "Limit": "concurrency.policy",
+    "Middleware": "middleware",
     "Unique": "uniqueness.policy",
     "ensures_uniqueness": "tasks.decorators",
     "limits_concurrency": "tasks.decorators",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import threading
 import time
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
@@ -17,7 +18,20 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, transaction
 from django.utils import timezone, translation
 
-from django_pgbus import Batch, GiveUp, InvalidPayload, TaskTimeout, enqueue_many, publish, signals, subscribe, task
+from django_pgbus import (
+    Batch,
+    GiveUp,
+    InvalidPayload,
+    JobCancelled,
+    TaskTimeout,
+    cancel,
+    debounce,
+    enqueue_many,
+    publish,
+    signals,
+    subscribe,
+    task,
+)
 from django_pgbus.admin.common import event_payloads, payloads
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
@@ -26,8 +40,9 @@ from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.observability.mcp import payloads as mcp_payloads
 from django_pgbus.tasks import lifecycle, middleware, payload, tracing
+from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import deliver_published, run_enqueued
-from tests.running import run_burst
+from tests.running import a_worker, run_burst
 
 pytestmark = pytest.mark.django_db
 in_worker = pytest.mark.django_db(transaction=True)
@@ -426,3 +441,47 @@ def test_admin_and_mcp_never_show_context(start):
         mcp_payloads.published(stored, ()),
     ]
     assert not [text for text in shown if "s3cret" in text]
+
+
+@task
+@debounce(key=lambda when: "middleware", wait=1)
+def debounced(when):
+    seen.append((tenant.get(), when))
+
+
+def test_debounced_job_gets_the_context_and_typed_arguments_of_the_last_call():
+    for name, year in (("first", 2025), ("last", 2026)):
+        with as_tenant(name):
+            debounced.enqueue(datetime(year, 1, 1, tzinfo=UTC))
+    run_enqueued(include_delayed=True)
+    assert seen == [("last", datetime(2026, 1, 1, tzinfo=UTC))]
+
+
+running = threading.Event()
+
+
+@task
+def until_cancelled():
+    running.set()
+    while True:
+        time.sleep(0.01)
+
+
+@in_worker
+def test_middleware_exits_after_a_forced_cancellation(install):
+    install("Recording")
+    running.clear()
+    result = until_cancelled.using(timeout=20).enqueue()
+    with a_worker():
+        assert running.wait(10)
+        assert cancel(result, force=True)
+    assert errors_of(result) == [JobCancelled]
+    assert [step[0] for step in steps] == ["enter", "exit"]
+
+
+def test_routed_stream_entry_is_not_wrapped(monkeypatch):
+    monkeypatch.setattr(runnable.loaders, "entry", lambda path: runnable.Runnable())
+    try:
+        assert not runnable.load_path("shop.streams.follow", "entry").has_middleware
+    finally:
+        runnable.forget()
