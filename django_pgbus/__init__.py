@@ -39,6 +39,7 @@ if TYPE_CHECKING:
         TaskTimeout,
     )
     from django_pgbus.middleware import Middleware
+    from django_pgbus.rates.policy import Rate
     from django_pgbus.schedules.jobs import current_slot
     from django_pgbus.schedules.operations import (
         apause_schedule,
@@ -59,7 +60,7 @@ if TYPE_CHECKING:
     from django_pgbus.tasks.backend import PgbusBackend
     from django_pgbus.tasks.batching.batch import Batch, acurrent_batch, current_batch
     from django_pgbus.tasks.cancelling import acancel, cancel, is_cancelled
-    from django_pgbus.tasks.decorators import debounce, ensures_uniqueness, limits_concurrency
+    from django_pgbus.tasks.decorators import debounce, ensures_uniqueness, limits_concurrency, limits_rate
     from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
     from django_pgbus.tasks.pausing import apause_queue, aresume_queue, pause_queue, resume_queue
     from django_pgbus.tasks.progress import JobProgress, aget_progress, areport_progress, get_progress, report_progress
@@ -94,6 +95,7 @@ __all__ = [
     "Limit",
     "Middleware",
     "PgbusBackend",
+    "Rate",
     "ScheduleDoesNotExist",
     "Snooze",
     "Stream",
@@ -126,6 +128,7 @@ __all__ = [
     "get_progress",
     "is_cancelled",
     "limits_concurrency",
+    "limits_rate",
     "pause_queue",
     "pause_schedule",
     "publish",
@@ -186,6 +189,8 @@ _MODULE_BY_NAME = {
     "Unique": "uniqueness.policy",
     "ensures_uniqueness": "tasks.decorators",
     "limits_concurrency": "tasks.decorators",
+    "limits_rate": "tasks.decorators",
+    "Rate": "rates.policy",
     "InvalidPayload": "exceptions",
     "InvalidQueue": "exceptions",
     "PgbusBackend": "tasks.backend",

@@ -8,6 +8,7 @@ from django_pgbus.idempotency.models import EventCount, ProcessedEvent
 from django_pgbus.insights.models import RunCount
 from django_pgbus.progress.models import Progress
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
+from django_pgbus.rates.models import RateLimit
 from django_pgbus.schedules.models import Schedule, ScheduleVersion
 from django_pgbus.streams.models import (
     ConsumerGroup,
@@ -40,6 +41,7 @@ __all__ = [
     "Progress",
     "QueueState",
     "RangeLease",
+    "RateLimit",
     "RoutedEntry",
     "RunCount",
     "Schedule",

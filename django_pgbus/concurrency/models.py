@@ -62,11 +62,12 @@ class Slot(models.Model):
 
 
 class BlockedExecution(Work):
-    """A parked job: a job that waits outside its queue for a concurrency slot or a uniqueness key."""
+    """A parked job: a job that waits outside its queue for a concurrency slot, a uniqueness key or a rate limit."""
 
     class WaitsFor(models.TextChoices):
         SEMAPHORE = "semaphore", _("a slot")
         KEY = "key", _("a uniqueness key")
+        RATE = "rate", _("a rate limit")
 
     waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
     key = models.TextField(_("key"))

@@ -28,7 +28,7 @@ class ParkRequest:
     id: int
     delivery: int
     claimed_at: int
-    waits_for: Literal["semaphore", "key"]
+    waits_for: Literal["semaphore", "key", "rate"]
     key: str
     semaphore: str | None
     due_in: float | None = None

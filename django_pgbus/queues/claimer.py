@@ -88,6 +88,7 @@ class PollResult:
     looked: bool = False
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
+    release_in: float = float("inf")  # seconds until jobs that wait for a rate limit must be released
 
 
 class Claimer:
@@ -247,6 +248,8 @@ class Claimer:
                     polled.paused.add(queue)
                 case "due":
                     polled.due_in[queue] = min(number, polled.due_in.get(queue, number))
+                case "rate":
+                    polled.release_in = number
                 case "below":
                     below[Level(queue, priority, suspect)].append((position, id, int(number)))
                 case "above":

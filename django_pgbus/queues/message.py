@@ -28,6 +28,14 @@ class Level(NamedTuple):
     suspect: bool = False
 
 
+class StartWindow(NamedTuple):
+    """When a rate-limited job may start, in monotonic time. `next_at` is its rate key's state after it took the token."""
+
+    earliest: float
+    latest: float
+    next_at: float
+
+
 @dataclass(slots=True, eq=False)
 class ProgressReport:
     """One call of report_progress(). Each call makes a new object, so that another thread never reads half of one."""
@@ -66,6 +74,7 @@ class Delivery:
     topic: str | None = None
     server: str | None = None  # identifies the database server that an event's job was claimed from; None for a task
     ready_at: float | None = None  # monotonic time at which the job became ready, if known
+    start: StartWindow | None = None  # set when a rate-limited job has taken a token
     started: bool = False
     superseded: bool = False  # the lease is lost, so this run can no longer store an outcome
     discard: bool = False  # the job was cancelled, or an operator has asked to discard it

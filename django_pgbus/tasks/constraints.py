@@ -1,5 +1,5 @@
 """
-The constraints of one job: its uniqueness key, its concurrency limit, and whether it runs an idempotent event handler.
+The constraints of one job: its uniqueness key, its limits, and whether it runs an idempotent event handler.
 
 They are computed once, at enqueue, from the task's decorators and from the arguments as the worker will receive them.
 They are stored as JSON in the job's `constraints` column, which is NULL for a job without constraints.
@@ -18,9 +18,12 @@ from django_pgbus.concurrency.policy import ON_CONFLICT as ON_LIMIT_CONFLICT
 from django_pgbus.concurrency.slots import DeclaredLimit
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres.keys import key_problem, shown, stored
+from django_pgbus.rates.policy import Rate
+from django_pgbus.tasks import rate_limits
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of
+from django_pgbus.tasks.rate_limits import BoundRate
 from django_pgbus.tasks.redaction.secret_keys import masked_key
 from django_pgbus.uniqueness.policy import ON_CONFLICT as ON_UNIQUE_CONFLICT
 from django_pgbus.uniqueness.policy import STRATEGIES, Unique
@@ -58,12 +61,13 @@ class Constraints:
 
     unique: BoundKey | None = None
     limit: BoundLimit | None = None
+    rate: BoundRate | None = None
     idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
 
     @property
     def needs_admission(self) -> bool:
-        """Return True if the enqueue must check a uniqueness key or a concurrency limit (see `lifecycle.enter`)."""
-        return self.unique is not None or self.limit is not None
+        """Return True if the enqueue must check a uniqueness key or a limit (see `lifecycle.enter`)."""
+        return self.unique is not None or self.limit is not None or self.rate is not None
 
     @property
     def while_executing(self) -> BoundKey | None:
@@ -77,13 +81,15 @@ class Constraints:
 
     def name_of(self, key: str) -> str:
         """Return the display name for one of the job's stored keys."""
-        return next((part.name for part in (self.unique, self.limit) if part and part.key == key and part.name), key)
+        return next(
+            (part.name for part in (self.unique, self.limit, self.rate) if part and part.key == key and part.name), key
+        )
 
     def text(self) -> str | None:
         """Return the JSON to store with the job, or None if it has no constraints."""
         parts = {
             name: {field: getattr(part, field) for field in part.__slots__}
-            for name, part in (("unique", self.unique), ("limit", self.limit))
+            for name, part in (("unique", self.unique), ("limit", self.limit), ("rate", self.rate))
             if part is not None
         }
         if self.idempotent:
@@ -105,6 +111,7 @@ def read(text: str) -> Constraints:
     return Constraints(
         unique=_parse_key(unique) if unique is not None else None,
         limit=_parse_limit(limit) if limit is not None else None,
+        rate=rate_limits.parse(parts["rate"]) if parts.get("rate") is not None else None,
         idempotent=parts.get("idempotent") is True,
     )
 
@@ -143,8 +150,12 @@ def readable(text: str | None) -> Constraints:
 
 
 def declares_any(task: AnyTask) -> bool:
-    """Return whether a task declares a uniqueness key or a concurrency limit."""
-    return getattr(task, "unique", None) is not None or getattr(task, "limit", None) is not None
+    """Return whether a task declares a uniqueness key, a concurrency limit or a rate limit."""
+    return (
+        getattr(task, "unique", None) is not None
+        or getattr(task, "limit", None) is not None
+        or getattr(task, "rate", None) is not None
+    )
 
 
 def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Constraints:
@@ -176,6 +187,13 @@ def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Const
                 on_conflict=limit.on_conflict,
             ),
         )
+    rate: Rate | None = getattr(task, "rate", None)
+    if rate is not None:
+        key = _compute_key(task, "limits_rate", rate.key, args, kwargs)
+        name = _display_name(key, secrets)
+        bound = replace(
+            bound, rate=BoundRate(key=stored(key), name=name, to=rate.to, per=rate.seconds, burst=rate.burst)
+        )
     return bound
 
 
@@ -188,7 +206,7 @@ def _display_name(key: str, secrets: Sequence[Any]) -> str:
 
 def _compute_key(
     task: AnyTask,
-    decorator: Literal["debounce", "ensures_uniqueness", "limits_concurrency"],
+    decorator: Literal["debounce", "ensures_uniqueness", "limits_concurrency", "limits_rate"],
     function: Callable[..., str] | None,
     args: Sequence[Any],
     kwargs: Mapping[str, Any],

@@ -1,5 +1,5 @@
 """
-The decorators `debounce`, `ensures_uniqueness` and `limits_concurrency`. They work above or below `@task`.
+The decorators `debounce`, `ensures_uniqueness`, `limits_concurrency` and `limits_rate`. They work above or below `@task`.
 
     @ensures_uniqueness(key=lambda order_id: f"import-order-{order_id}")
     @limits_concurrency(to=4, key=lambda order_id: "gateway")
@@ -20,16 +20,22 @@ from django_pgbus.concurrency.policy import DEFAULT_DURATION, Limit
 from django_pgbus.concurrency.policy import Key as LimitKey
 from django_pgbus.concurrency.policy import OnConflict as LimitOnConflict
 from django_pgbus.debouncing.policy import Debounce
+from django_pgbus.rates.policy import Rate
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
 from django_pgbus.tasks.debouncing import checked_debounce
-from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE, checked_limit, checked_unique
+from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE, checked_limit, checked_rate, checked_unique
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.uniqueness.policy import Key, OnConflict, Strategy, Unique
 
 T = TypeVar("T", bound=Callable[..., Any])
 
-DECORATORS: Final = {"unique": "ensures_uniqueness", "limit": "limits_concurrency", "debounce": "debounce"}
+DECORATORS: Final = {
+    "unique": "ensures_uniqueness",
+    "limit": "limits_concurrency",
+    "rate": "limits_rate",
+    "debounce": "debounce",
+}
 
 
 def ensures_uniqueness(
@@ -90,6 +96,24 @@ def debounce(
     declared = Debounce(key=key, wait=wait, at_most=at_most)
     checked_debounce(declared)
     return lambda target: _apply(target, "debounce", declared)
+
+
+def limits_rate(
+    *bare: Any, to: int = 0, per: float | timedelta = 0, key: LimitKey | None = None, burst: int = 1
+) -> Callable[[T], T]:
+    """
+    Start at most `to` jobs with the same key in any period of length `per`, across all workers.
+
+    `per` is in seconds or a timedelta. `key` is a function that takes the task's arguments and returns a string. Without
+    it, all jobs of the task share one limit. Starts are evenly spaced, but `burst` jobs may start at once after an idle
+    time. Every attempt counts as a start, and the other jobs wait in order.
+
+    A task can have only one rate limit. Invalid options raise InvalidTask when the task is declared.
+    """
+    _reject_positional(bare, "limits_rate(to=..., per=...)")
+    declared = Rate(to=to, per=per, key=key, burst=burst)
+    checked_rate(declared)
+    return lambda target: _apply(target, "rate", declared)
 
 
 def _reject_positional(bare: tuple[Any, ...], usage: str) -> None:

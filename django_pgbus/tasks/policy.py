@@ -14,6 +14,8 @@ from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.exceptions import GiveUp, InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
+from django_pgbus.rates import policy as rates
+from django_pgbus.rates.policy import Rate
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
 from django_pgbus.uniqueness import policy as uniqueness
@@ -222,6 +224,17 @@ def checked_limit(value: object) -> Limit | None:
         raise InvalidTask(f"limit must be a Limit, such as Limit(to=4), got {short_repr(value)}.")
     if problem := concurrency.validation_error(value):
         raise InvalidTask(f"limits_concurrency: {problem}.")
+    return value
+
+
+def checked_rate(value: object) -> Rate | None:
+    """Validate `rate`, which must be a `Rate` or None."""
+    if value is None:
+        return None
+    if not isinstance(value, Rate):
+        raise InvalidTask(f"rate must be a Rate, such as Rate(to=100, per=60), got {short_repr(value)}.")
+    if problem := rates.validation_error(value):
+        raise InvalidTask(f"limits_rate: {problem}.")
     return value
 
 

@@ -17,6 +17,7 @@ from django_pgbus.concurrency.sweeps import delete_unused_semaphores, reap_slots
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres import retrying
 from django_pgbus.queues.sweeps import move_overdue
+from django_pgbus.rates import waiting
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks import sql as tasks_sql
 from django_pgbus.uniqueness.sweeps import reap_keys
@@ -37,7 +38,7 @@ class PromotionSweep:
     """
 
     def __init__(self) -> None:
-        self._after = {"semaphore": "", "key": ""}
+        self._after = {"semaphore": "", "key": "", "rate": ""}
 
     def sweep(self) -> int:
         """
@@ -51,7 +52,7 @@ class PromotionSweep:
         count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
         if found.parked:
             self._make_due()
-            count += self._promote("semaphore") + self._promote("key")
+            count += self._promote("semaphore") + self._promote("key") + self._promote("rate")
         return count
 
     @staticmethod
@@ -64,7 +65,10 @@ class PromotionSweep:
         for _ in range(MAX_PAGES):
             keys = parked.awaited_keys(waits_for, self._after[waits_for], KEYS_PER_PAGE)
             self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
-            count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
+            if waits_for == "rate":
+                count += lifecycle.release_keys(waiting.unplanned(keys))
+            else:
+                count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
             if len(keys) < KEYS_PER_PAGE:
                 break
         return count

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec
 
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.debouncing.policy import Debounce
+from django_pgbus.rates.policy import Rate
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
@@ -41,6 +42,7 @@ from django_pgbus.tasks.policy import (
     checked_expires,
     checked_limit,
     checked_max_attempts,
+    checked_rate,
     checked_sensitive,
     checked_timeout,
     checked_transactional,
@@ -80,6 +82,7 @@ class PgbusTask(AnyTask):
     sensitive: Iterable[str] = ()
     unique: Unique | None = None
     limit: Limit | None = None
+    rate: Rate | None = None
     debounce: Debounce | None = None
 
     def __post_init__(self) -> None:
@@ -105,12 +108,13 @@ class PgbusTask(AnyTask):
                 self.unique or from_decorators.get("unique"), self.func, takes_context=self.takes_context
             ),
             "limit": checked_limit(self.limit or from_decorators.get("limit")),
+            "rate": checked_rate(self.rate or from_decorators.get("rate")),
         }.items():
             object.__setattr__(self, name, value)
         object.__setattr__(self, "debounce", checked_debounce(self.debounce or from_decorators.get("debounce"), self))
         if self.transactional:
             transactional_paths.add(self.module_path)
-        if self.sensitive and any(declared and declared.key for declared in (self.unique, self.limit)):
+        if self.sensitive and any(declared and declared.key for declared in (self.unique, self.rate, self.limit)):
             secret_keys.declaring_tasks.add(self.module_path)
         if self.limit is not None:
             limits[self.module_path] = self.limit
@@ -220,6 +224,7 @@ def task(
     transactional: bool = ...,
     sensitive: Iterable[str] = ...,
     unique: Unique | None = ...,
+    rate: Rate | None = ...,
     limit: Limit | None = ...,
     debounce: Debounce | None = ...,
 ) -> Callable[[Callable[Concatenate[TaskContext[Any, Any], P], R]], DeclaredTask[P, R]]: ...
@@ -241,6 +246,7 @@ def task(
     transactional: bool = ...,
     sensitive: Iterable[str] = ...,
     unique: Unique | None = ...,
+    rate: Rate | None = ...,
     limit: Limit | None = ...,
     debounce: Debounce | None = ...,
 ) -> Callable[[Callable[P, R]], DeclaredTask[P, R]]: ...
@@ -270,6 +276,7 @@ def task(
     - `transactional`: if True, the function runs in the same transaction that marks the job as finished.
     - `sensitive`: the names of arguments to mask in logs, tracebacks and the admin.
     - `unique`, `limit`: a `Unique` or a `Limit`, as an alternative to `ensures_uniqueness` and `limits_concurrency`.
+    - `rate`: a `Rate`, as an alternative to `limits_rate`.
     - `debounce`: a `Debounce`, as an alternative to the `debounce` decorator.
 
     With another backend, for example in tests, these options are accepted but have no effect.

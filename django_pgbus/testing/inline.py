@@ -88,6 +88,8 @@ def run_all(
         delivery = _claim_next(wanted, executor.worker)
         if delivery is None and _move_due_jobs(wanted, include_delayed=include_delayed):
             delivery = _claim_next(wanted, executor.worker)
+        if delivery is None and include_delayed and sql.SKIP_RATE_WAITS.count():
+            delivery = _claim_next(wanted, executor.worker)
         if delivery is None:
             break
         if count >= limit:
@@ -98,6 +100,7 @@ def run_all(
         if delivery.constraints is not None and not lifecycle.pick_up([delivery]).taken:
             # The job must wait for a concurrency slot or uniqueness key, or was dropped or skipped as a duplicate.
             continue
+        delivery.start = None  # A test does not wait for the exact start time of a rate-limited job.
         error = executor.run_and_settle(delivery)
         if error is not None and (raise_failures or isinstance(error, KeyboardInterrupt)):
             raise error
@@ -158,6 +161,7 @@ def _promote_and_finish_batches() -> None:
     if waited_for := sql.AWAITED_KEYS.rows():
         semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
         lifecycle.let_in(semaphores, keys)
+        lifecycle.release_keys((row.key for row in waited_for if row.waits_for == "rate"), even_planned=True)
 
 
 # --- running ------------------------------------------------------------------------------------------

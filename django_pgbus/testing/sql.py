@@ -118,6 +118,16 @@ MAKE_PARKED_DUE = Statement(
     locks=("blocked_executions",),
 )
 
+# Make a token available now for each rate key that jobs wait for.
+SKIP_RATE_WAITS = Statement(
+    sql="""
+    UPDATE pgbus_rate_limits
+    SET next_at = statement_timestamp()
+    WHERE wake_at IS NOT NULL
+    """,
+    locks=("rate_limits",),
+)
+
 # Make the failed entries of a consumer group due for their retry now.
 MAKE_ENTRIES_DUE = Statement(
     sql="""

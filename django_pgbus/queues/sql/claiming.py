@@ -54,6 +54,7 @@ CLAIM = Statement(
 # 'level': a registered level. `number` is 1 if its queue is paused.
 # 'paused': a paused queue.
 # 'due': `number` is the seconds until the queue's next delayed or parked job is due.
+# 'rate': `number` is the seconds until jobs that wait for a rate limit must be released.
 # 'below', 'above': jobs found between base and floor, or above the floor. Returned only by a rescan.
 # 'held': the leased jobs below the base that the worker checks by id.
 # For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
@@ -109,6 +110,15 @@ POLL = Statement(
         WHERE parked.queue = mine.queue
           AND parked.due_at IS NOT NULL
         ORDER BY parked.due_at
+        LIMIT 1
+    ) AS soonest
+    UNION ALL
+    SELECT 'rate', NULL, NULL, NULL, NULL, NULL, extract(epoch FROM soonest.wake_at - statement_timestamp())::float8
+    FROM (
+        SELECT wake_at
+        FROM pgbus_rate_limits
+        WHERE wake_at IS NOT NULL
+        ORDER BY wake_at
         LIMIT 1
     ) AS soonest
     UNION ALL

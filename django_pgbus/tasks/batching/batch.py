@@ -432,6 +432,10 @@ def _callback(event: str, task: Any) -> Callback:
             f"{event}: {task.module_path} is unique or limited, so it could be rejected when the batch ends. "
             "Use a plain task that enqueues it."
         )
+    if task.rate is not None:
+        raise InvalidTask(
+            f"{event}: {task.module_path} has a rate limit, which a callback cannot have. Use a plain task that enqueues it."
+        )
     run_after: Any = task.run_after  # Django annotates it as a datetime, but a timedelta is allowed too.
     if not (run_after is None or isinstance(run_after, timedelta)):
         raise InvalidTask(f"{event}: run_after must be a timedelta, counted from the end of the batch, got a datetime.")

@@ -47,6 +47,8 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
         return Superseded(delivery=delivery, ran_for=0.0)
     if delivery.discard:  # An operator asked to discard the job. Handing it back archives it as discarded.
         return HandBack(delivery=delivery, ran_for=0.0)
+    if delivery.start is not None and time.monotonic() > delivery.start.latest:
+        return HandBack(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.
     return None
 
 

@@ -4,6 +4,7 @@ Every state change of a job, from enqueueing to the archive.
 - `enqueueing`: enqueue and redrive. `admission` holds the steps for unique and limited jobs.
 - `debouncing`: merge a call into the delayed job that has the same debounce key.
 - `acquiring`: claim jobs and acquire their slots and keys. `event_claims` holds the steps for idempotent event handlers.
+- `pacing`: take the tokens of rate limits, and release the jobs that wait for them.
 - `completing`: store the outcome of a run (success, retry, snooze, dead letter).
 - `releasing`: release slots and keys, promote parked jobs, and finish batches.
 - `recovery`: move due jobs, and requeue the jobs of workers that stopped, crashed or became unresponsive.
@@ -35,6 +36,7 @@ from django_pgbus.tasks.lifecycle.operations import (
     resume_queue,
     run_now,
 )
+from django_pgbus.tasks.lifecycle.pacing import release_due, release_keys, replace_token
 from django_pgbus.tasks.lifecycle.recovery import (
     hand_back,
     hand_back_uncontested,
@@ -95,8 +97,11 @@ __all__ = [
     "reap",
     "redrive",
     "release",
+    "release_due",
+    "release_keys",
     "release_lapsed",
     "repair_batches",
+    "replace_token",
     "resume_queue",
     "run_now",
     "settled",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 from uuid import UUID
@@ -16,7 +17,7 @@ from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
-from django_pgbus.tasks.lifecycle import event_claims
+from django_pgbus.tasks.lifecycle import event_claims, pacing
 from django_pgbus.tasks.lifecycle.releasing import _free_expired_keys, _requeue_expired, let_in_after_commit
 from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.uniqueness import keys
@@ -52,13 +53,15 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
     queue to wait). If its key is held, the job is parked or discarded, depending on `on_conflict`. Neither case counts
     as an attempt. A job for an idempotent event handler claims its event, is skipped, or waits (see `event_claims`).
 
+    A rate-limited job also takes a token, which sets its `start`. Without a token it is parked, and keeps its slot.
+
     A worker must not wait for an application's transaction. If another transaction has locked a job's row, slot or key,
     the job is reported as contested and the worker tries again later.
 
     Keys held by unresponsive workers are freed first, in an earlier transaction. Jobs that wait for a slot or key that
     this call releases are moved to their queues after the commit.
 
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    Locks: messages, rate_limits, semaphore_slots, uniqueness_keys, processed_events.
     """
     events = [delivery for delivery in deliveries if event_claims.claims(delivery)]
     others = [delivery for delivery in deliveries if not event_claims.claims(delivery)]
@@ -137,7 +140,10 @@ def _acquire_slot_and_key(
     Call this inside a transaction. `bound` holds the constraints of each job.
     """
     picked = PickedUp()
+    began = time.monotonic()
     leased = _lock_leased(deliveries, lock_timeout)
+    lead = pacing.lead_after(time.monotonic() - began)
+    tokens = pacing.TokenRequests({d: rate for d in deliveries if d in leased and (rate := bound[d].rate)})
     limited = {delivery.id for delivery in leased if bound[delivery].limit}
     has_slot = slots.start_leases(sorted(limited))
     wanted = [
@@ -165,7 +171,14 @@ def _acquire_slot_and_key(
             semaphores.add(limit.key)
         else:
             picked.taken.append(delivery)
+    if refused := tokens.take(picked.taken, lead):
+        parks += [_park_request(delivery, "rate", key, bound[delivery].limit) for delivery, key in refused.items()]
+        picked.parked += refused
+        picked.taken = [delivery for delivery in picked.taken if delivery not in refused]
     gone = parked.park(parks)
+    if keep_slot := sorted(has_slot.intersection(delivery.id for delivery in refused)):
+        slots.stop_leases(keep_slot)
+        semaphores.update(slots.free([id for id in keep_slot if gone[id].discarded]))
     # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
     freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
     batches = counts.settled(failed=[one.batch for one in gone.values() if one.discarded])
@@ -174,7 +187,7 @@ def _acquire_slot_and_key(
 
 def _park_request(
     delivery: Delivery,
-    waits_for: Literal["semaphore", "key"],
+    waits_for: Literal["semaphore", "key", "rate"],
     key: str,
     limit: constraints.BoundLimit | None,
     *,

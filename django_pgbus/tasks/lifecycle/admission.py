@@ -67,6 +67,7 @@ class Admission:
         self._candidates = candidates
         self._keys = {one: key for one in candidates if (key := one.work.constraints.until_executed) is not None}
         self.semaphores: set[str] = set()  # concurrency keys whose free slots must be assigned after the commit
+        self.rates: set[str] = set()  # rate keys whose waiting jobs must be released after the commit
 
     def decide(self) -> list[AdmissionResult]:
         """Enqueue or reject each job, and return the outcomes in the order of the jobs."""
@@ -167,6 +168,7 @@ class Admission:
             semaphores=texts([limit.key if (limit := c.work.constraints.limit) else None for c in candidates]),
             ordinals=[c.ordinal for c in candidates],
             durations=[limit.duration if (limit := c.work.constraints.limit) else None for c in candidates],
+            rates=texts([rate.key if (rate := c.work.constraints.rate) else None for c in candidates]),
             due_at=due if isinstance(due, datetime) else None,
             due_in=due if isinstance(due, timedelta) else None,
         )
@@ -176,7 +178,10 @@ class Admission:
             candidate = candidates[row.nth - 1]
             candidate.outcome = Enqueued(row.id, row.enqueued_at)
             level = Level(row.queue, row.priority)
-            if row.parks and row.due_in is None:
+            if row.paced:
+                if not row.is_paused and (rate := candidate.work.constraints.rate):
+                    self.rates.add(rate.key)
+            elif row.parks and row.due_in is None:
                 # The job waits for a slot, so look for a free one after the commit, unless its queue is paused. Jobs of
                 # a paused queue get no slots, and the search would read all of them for nothing.
                 if not row.is_paused:

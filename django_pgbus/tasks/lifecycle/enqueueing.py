@@ -17,6 +17,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import constraints, job_options
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.lifecycle.admission import Admission, Candidate
+from django_pgbus.tasks.lifecycle.pacing import release_after_commit
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit
 from django_pgbus.tasks.lifecycle.rows import (
     ReadyRow,
@@ -167,4 +168,5 @@ def _admit(candidates: Sequence[Candidate]) -> list[AdmissionResult]:
     outcomes = admission.decide()
     counts.added(candidate.work.batch for candidate in candidates if isinstance(candidate.outcome, Enqueued))
     let_in_after_commit(admission.semaphores)
+    release_after_commit(admission.rates)
     return outcomes

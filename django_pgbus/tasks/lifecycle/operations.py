@@ -126,6 +126,7 @@ def _discard_once(wanted: list[int], *, force: bool) -> tuple[set[int], set[int]
         constrained = sorted(row.id for row in waiting if row.constrained)
         freed = slots.free(constrained)
         discarded = parked.discard([id for id in wanted if id not in marked])
+        freed += slots.free(sorted(discarded))  # A job keeps its slot while it waits for a rate limit.
         batches = [*(row.batch_id for row in waiting), *discarded.values()]
         unique_keys = keys.free(sorted([*constrained, *discarded]))
         claims.release([(row.id, row.delivery) for row in waiting if row.event_id is not None and row.constrained])
@@ -149,7 +150,8 @@ def discard_parked(
     def transition() -> int:
         with transaction.atomic(using=database()):
             gone = parked.discard(parked.of_key(waits_for, stored(key), highest, MAX_DISCARDS_PER_TRANSACTION, seen_at))
-            let_in_after_commit((), keys.free(sorted(gone)), counts.settled(failed=gone.values()))
+            freed = slots.free(sorted(gone)) if waits_for == "rate" else []
+            let_in_after_commit(freed, keys.free(sorted(gone)), counts.settled(failed=gone.values()))
             return len(gone)
 
     total = 0

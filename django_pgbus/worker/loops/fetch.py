@@ -35,6 +35,7 @@ from django_pgbus.worker.loops.cancellations import Cancellations
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.contended import ContendedJobs
 from django_pgbus.worker.loops.fast_poll import FastPoll
+from django_pgbus.worker.loops.paced import PacedJobs
 from django_pgbus.worker.loops.suspect_gate import SuspectGate
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
@@ -96,6 +97,7 @@ class FetchLoop(ConnectedLoop):
         self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
         self._contended = ContendedJobs()
+        self._paced = PacedJobs()
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
         self._found_nothing = False  # at the last poll no job was held, ready or due
@@ -193,6 +195,7 @@ class FetchLoop(ConnectedLoop):
         if self._draining:
             if not self.drained:
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
+                self._requeue(self._paced.take())
                 self._requeue(self._contended.all())
                 self._contended.clear()
                 self.drained = True
@@ -204,6 +207,8 @@ class FetchLoop(ConnectedLoop):
             return max(0.0, self._declare_at - time.monotonic())
         self._requeue(())  # Retry jobs that a lost connection or a row lock kept from being requeued.
         self._read_notifications()
+        self._may_have_work |= self._paced.start_due()
+        self._paced.release_if_due()
         if time.monotonic() >= self._next_due:
             self._move_due()
         for group in self._groups:
@@ -221,10 +226,10 @@ class FetchLoop(ConnectedLoop):
         if self._poll_failed and self._poll_if_due():
             return 0.0
         now = time.monotonic()
-        wait = max(0.0, min(self._next_poll - now, self._next_due - now, retry_in))
+        wait = max(0.0, min(self._next_poll - now, self._next_due - now, self._paced.next_step - now, retry_in))
         if self._fast_poll.is_open and may_claim:
             if not self._fast_poll.is_busy:
-                return self._fast_poll.pause
+                return max(0.0, min(self._fast_poll.pause, self._paced.next_step - now))
             wait = min(wait, self._fast_poll.pause)
         if self._to_requeue:
             wait = min(wait, CONTENDED_RETRY_SECONDS)
@@ -247,6 +252,8 @@ class FetchLoop(ConnectedLoop):
                 case ["due", queue, float() | int() as seconds]:
                     if queue is None or self._serves(queue):
                         self._next_due = min(self._next_due, time.monotonic() + seconds)
+                case ["rate"]:
+                    self._paced.release_in(0.0)
                 case ["queue", str()] | ["look"]:
                     self._claimer.rescan_soon()
                     self._next_poll = 0.0
@@ -257,7 +264,7 @@ class FetchLoop(ConnectedLoop):
         full = suspects_wait = False
         self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
         for group in self._groups:
-            capacity = max(0, group.capacity() - self._contended.count(group))
+            capacity = max(0, group.capacity() - self._reserved(group))
             if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
                     suspects_wait = True
@@ -276,10 +283,14 @@ class FetchLoop(ConnectedLoop):
                 suspects_wait |= bool(group.suspects)
             if capacity > 0 and (levels := group.levels()):
                 limit = min(capacity, MAX_JOBS_PER_CLAIM)
-                full |= self._take(group, levels, limit)[0] == limit and group.capacity() > self._contended.count(group)
+                full |= self._take(group, levels, limit)[0] == limit and group.capacity() > self._reserved(group)
         self._suspects.waiting &= suspects_wait
         self._may_have_work |= full or self._suspects.waiting
         return full
+
+    def _reserved(self, group: QueueGroup) -> int:
+        """Return the number of jobs that were claimed for `group` and have not been passed to it yet."""
+        return self._contended.count(group) + self._paced.count(group)
 
     def _take(self, group: QueueGroup, levels: list[Level], limit: int) -> tuple[int, list[Delivery]]:
         """Claim up to `limit` jobs. Return the number claimed, and the jobs that were passed to the queue group."""
@@ -297,7 +308,9 @@ class FetchLoop(ConnectedLoop):
             self._reporter.claimed(deliveries)
             if any(delivery.constraints is not None for delivery in deliveries):
                 deliveries = self._acquire(group, deliveries)
-            group.put(deliveries)
+                group.put(self._paced.hold(group, deliveries))
+            else:
+                group.put(deliveries)
             self._fast_poll.on_claimed(deliveries)
         self._claim_in_progress = False
         return claimed, deliveries
@@ -309,6 +322,7 @@ class FetchLoop(ConnectedLoop):
         except BaseException:  # A signal receiver may even raise SystemExit.
             self._to_requeue.extend(deliveries)  # Requeue all, as it is unknown which slots and keys they hold.
             raise
+        self._paced.on_parked(picked.parked)
         dropped = picked.gone
         self._reporter.ended(self._held.drop(dropped))
         self._contended.add(group, picked.contested)
@@ -344,7 +358,7 @@ class FetchLoop(ConnectedLoop):
         for group in self._groups:
             # Take one group's jobs at a time, so that an error here does not lose the other groups' jobs.
             if deliveries := self._contended.take_for_retry(group):
-                group.put(self._acquire(group, deliveries))
+                group.put(self._paced.hold(group, self._acquire(group, deliveries)))
         self._contended.retry_at = time.monotonic() + CONTENDED_RETRY_SECONDS
         return CONTENDED_RETRY_SECONDS
 
@@ -402,6 +416,7 @@ class FetchLoop(ConnectedLoop):
             self._next_poll = now
             self._claimer.rescan_soon()
         self._next_due = now + min(polled.due_in.values(), default=float("inf"))
+        self._paced.release_in(polled.release_in)
         if polled.lapsed and (released := lifecycle.release_lapsed(polled.lapsed, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
             self._suspects.waiting = True
@@ -442,7 +457,7 @@ class FetchLoop(ConnectedLoop):
         """Store the levels (queue and priority) to claim from, and requeue the unstarted jobs of paused queues."""
         self._levels = levels
         paused = {level.queue for level, stopped in levels.items() if stopped}
-        back = self._contended.take_queues(paused)
+        back = self._contended.take_queues(paused) + self._paced.take(paused)
         for group in self._groups:
             group.set_levels(levels)
             if paused and group.threads.buffered:

@@ -11,6 +11,7 @@ from django_pgbus.idempotency import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
 from django_pgbus.progress import store as progress
 from django_pgbus.queues import sweeps
+from django_pgbus.rates import sweeps as rates
 from django_pgbus.schedules import sweeps as schedules
 from django_pgbus.streams import sweeps as streams
 from django_pgbus.tasks import sweeps as tasks
@@ -43,6 +44,7 @@ SWEEPS: Final = (
     # This sweep runs again at once after only half a batch, because it skips the semaphores that are locked or back in use
     # and so may not delete a full batch.
     Sweep("delete unused semaphores", 300, tasks.SemaphoreReaper().forget, concurrency.MAX_ROWS // 2),
+    Sweep("delete idle rate keys", 300, rates.delete_idle, rates.MAX_ROWS),
     Sweep("delete unused levels", 3600, sweeps.delete_unused_levels, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge job progress", 300, progress.purge, progress.MAX_ROWS),

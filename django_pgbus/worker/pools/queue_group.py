@@ -13,6 +13,7 @@ from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker import config
 from django_pgbus.worker.ipc.scoreboard import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Scoreboard, coroutine_cells
 from django_pgbus.worker.pools.coroutines import CoroutinePool
+from django_pgbus.worker.pools.late_starts import replace_missed_token
 from django_pgbus.worker.pools.threads import ThreadPool
 
 # Jobs are claimed ahead and wait in a buffer. It holds about this many seconds of work per thread.
@@ -136,6 +137,16 @@ class QueueGroup:
                 self._filled_at = time.monotonic()
             self.threads.put(to_threads, short_jobs=self._measured and self._average_seconds < SHORT_JOB_SECONDS)
 
+    def put_first(self, delivery: Delivery) -> None:
+        """Pass a job whose start time has come to its pool, ahead of the buffered jobs."""
+        runnable = known(delivery)
+        if runnable is not None and runnable.is_async:
+            self._prepare(delivery)
+        else:
+            if not self.threads.buffered:
+                self._filled_at = time.monotonic()
+            self.threads.put_first(delivery)
+
     def wake_if_stalled(self) -> bool:
         """Wake one more thread if no buffered job has started. Return whether to call this again soon."""
         return self.threads.wake_if_stalled() or bool(self.threads.buffered)
@@ -167,6 +178,8 @@ class QueueGroup:
     # --- called in the pools' threads -------------------------------------------------------------------
 
     def _run(self, delivery: Delivery) -> None:
+        if delivery.start is not None:
+            replace_missed_token(delivery)
         run = self._prepare(delivery)
         if run is not None:
             self._ended(run.sync())

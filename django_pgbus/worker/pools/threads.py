@@ -66,6 +66,11 @@ class ThreadPool:
         except RuntimeError as error:
             self._report_start_failure(error)
 
+    def put_first(self, delivery: Delivery) -> None:
+        """Buffer a job ahead of all others, and wake a thread for it."""
+        self._buffer.appendleft(delivery)
+        self.put(())
+
     def wake_if_stalled(self) -> bool:
         """Wake one more thread if no job has left the buffer since the last call. Return whether the buffer is stalled."""
         if not self._buffer or self.taken != self._taken_at_last_check:

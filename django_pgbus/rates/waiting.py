@@ -1,0 +1,78 @@
+"""Release the jobs that wait for a rate limit to their queues, shortly before their tokens are due."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
+
+from django_pgbus.rates import sql
+from django_pgbus.rates.policy import Rate
+from django_pgbus.rates.state import KeyState, save
+
+# A release covers the tokens of the next LEAD_SECONDS. This is less than `tokens.HORIZON_SECONDS`, so that a released job
+# gets a token when it is claimed.
+LEAD_SECONDS: Final = 0.2
+WAKE_LEAD_SECONDS: Final = 0.125  # the next release is planned this long before the first token that has no job yet
+MIN_WAKE_SECONDS: Final = 0.05
+# While released jobs are unclaimed, check this often whether they still exist, since they may be discarded.
+RECHECK_SECONDS: Final = 1.0
+MAX_JOBS_PER_KEY: Final = 1000  # per release
+MAX_KEYS: Final = 100  # per transaction
+
+# Returns the display name of a job's key and its current limit, given its task's path and its stored constraints (JSON).
+# The limit is None if the job is no longer limited.
+RateLookup = Callable[[str, str], tuple[str, Rate | None]]
+
+
+def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
+    """
+    Move as many waiting jobs to their queues as tokens are due soon, plan each key's next release, and return the new rows.
+
+    The caller has locked `states` in an earlier statement, so this sees every job that was parked before the lock.
+
+    Locks: rate_limits, blocked_executions (skipping).
+    """
+    if not states:
+        return []
+    rates = {row.key: get_rate(row.task, row.constraints) for row in sql.FIRST_WAITING.rows(keys=list(states))}
+    released = [id for key in rates for id in states[key].released]
+    queued = {id for (id,) in sql.STILL_QUEUED.tuples(ids=released)} if released else set()
+    counts = {}
+    for key, (name, rate) in rates.items():
+        state = states[key]
+        state.released = [id for id in state.released if id in queued]
+        tokens = MAX_JOBS_PER_KEY
+        if rate is not None:
+            state.describe(name, rate)
+            tokens = rate.tokens_within(LEAD_SECONDS, state.next_at, state.now)
+        if (count := min(tokens - len(state.released), MAX_JOBS_PER_KEY)) > 0:
+            counts[key] = count
+    rows = sql.RELEASE.rows(keys=list(counts), counts=list(counts.values())) if counts else []
+    for row in rows:
+        states[row.key].released.append(row.id)
+    emptied = counts.keys() - {row.key for row in sql.FIRST_WAITING.rows(keys=list(counts))} if counts else set()
+    for key, state in states.items():
+        state.wake_at = _next_release(state, rates[key][1]) if key in rates and key not in emptied else None
+    save(states.values())
+    return rows
+
+
+def _next_release(state: KeyState, rate: Rate | None) -> float:
+    if rate is None:
+        return state.now + MIN_WAKE_SECONDS
+    next_at = rate.advance(state.next_at, state.now, len(state.released))
+    wake_at = rate.token_at(next_at, state.now) - WAKE_LEAD_SECONDS
+    if state.released:
+        wake_at = min(wake_at, state.now + RECHECK_SECONDS)
+    return max(wake_at, state.now + MIN_WAKE_SECONDS)
+
+
+def next_release_in() -> float:
+    """Return the seconds until the next release of any key, or infinity if no job waits."""
+    row = sql.NEXT_WAKE.row()
+    return float("inf") if row is None else float(row.seconds)
+
+
+def unplanned(keys: Sequence[str]) -> list[str]:
+    """Return the keys for which no release is planned."""
+    return [key for (key,) in sql.UNPLANNED.tuples(keys=list(keys))] if keys else []

@@ -1,0 +1,156 @@
+"""Take tokens for rate-limited jobs, and release the jobs that wait for one. See `django_pgbus.rates`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.lock_timeout import all_or_each, set_lock_timeout
+from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery, StartWindow
+from django_pgbus.rates import state, tokens, waiting
+from django_pgbus.tasks import rate_limits
+from django_pgbus.tasks.lifecycle.rows import ReadyRow, notify_ready
+from django_pgbus.tasks.rate_limits import BoundRate
+
+# The most keys that one commit hook handles. The periodic sweep handles the rest.
+MAX_KEYS_PER_CALL: Final = 1000
+# A token lies at least this many statement times ahead, because the transaction must end before the job can start.
+STATEMENTS_UNTIL_START: Final = 3
+MAX_LEAD_SECONDS: Final = 0.5
+
+
+class TokenRequests:
+    """The rate-limited jobs of one transaction. Creating it locks their keys. Locks: rate_limits."""
+
+    def __init__(self, bound: Mapping[Delivery, BoundRate]) -> None:
+        self._wanted = {
+            delivery: (one, rate)
+            for delivery, one in bound.items()
+            if (rate := rate_limits.current(delivery.task, one)) is not None
+        }
+        self._states = state.lock(one.key for one, _ in self._wanted.values())
+
+    def take(self, deliveries: Iterable[Delivery], lead: float) -> dict[Delivery, str]:
+        """Set `start` on each of these jobs that gets a token. Return the rate key of each job that must wait."""
+        refused = {}
+        for delivery in deliveries:
+            if delivery in self._wanted:
+                one, rate = self._wanted[delivery]
+                self._states[one.key].describe(one.name, rate)
+                delivery.start = tokens.take(self._states[one.key], rate, delivery.id, lead)
+                if delivery.start is None:
+                    refused[delivery] = one.key
+        state.save(self._states.values())
+        return refused
+
+
+def lead_after(statement_seconds: float) -> float:
+    """Return how far ahead a token must lie, given how long one statement has just taken."""
+    return min(statement_seconds * STATEMENTS_UNTIL_START, MAX_LEAD_SECONDS)
+
+
+def replace_token(delivery: Delivery, bound: BoundRate) -> StartWindow | None:
+    """
+    Take a new token for a claimed job that missed its start time. Return None if no token is due soon.
+
+    Locks: rate_limits.
+    """
+    rate, missed = rate_limits.current(delivery.task, bound), delivery.start
+    if rate is None or missed is None:
+        return None
+
+    def transition(keys: Sequence[str], lock_timeout: str | None) -> StartWindow | None:
+        began = time.monotonic()
+        set_lock_timeout(lock_timeout)
+        lead = lead_after(time.monotonic() - began)
+        states = state.lock(keys)
+        window = tokens.replace(states[bound.key], rate, missed, lead)
+        if window is not None:
+            state.save(states.values())
+        return window
+
+    return next(all_or_each([bound.key], transition))[1]
+
+
+def release_due() -> float:
+    """
+    Queue the waiting jobs whose tokens are due soon, and return the seconds until this is needed again.
+
+    Locks: rate_limits (skipping), blocked_executions (skipping).
+    """
+
+    def transition() -> list[ReadyRow]:
+        with transaction.atomic(using=database()):
+            return waiting.release(state.lock_due(waiting.MAX_KEYS), rate_limits.of_parked)
+
+    if (seconds := waiting.next_release_in()) > 0:  # Usually another worker has been faster.
+        return seconds
+    _announce(retrying(transition))
+    return waiting.next_release_in()
+
+
+def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
+    """
+    Start releasing the jobs that wait for these rate keys, and return how many were queued at once.
+
+    A key whose next release is already planned is left to the workers, unless `even_planned` is set. A key that stays
+    locked is left to the periodic sweep. Each group of keys is handled in a separate transaction.
+
+    Locks: rate_limits, blocked_executions (skipping).
+    """
+
+    def transition(subset: Sequence[str], lock_timeout: str | None) -> tuple[list[ReadyRow], bool]:
+        set_lock_timeout(lock_timeout)
+        states = {key: one for key, one in state.lock(subset).items() if even_planned or one.wake_at is None}
+        rows = waiting.release(states, rate_limits.of_parked)
+        return rows, any(one.wake_at is not None for one in states.values())
+
+    wanted, count = sorted(set(keys))[:MAX_KEYS_PER_CALL], 0
+    for start in range(0, len(wanted), waiting.MAX_KEYS):
+        for _, done in all_or_each(wanted[start : start + waiting.MAX_KEYS], transition):
+            rows, planned = done or ([], False)
+            _announce(rows)
+            count += len(rows)
+            if planned:
+                wake.once_committed(lambda: wake.notify([["rate"]]))
+    return count
+
+
+def _announce(rows: Sequence[ReadyRow]) -> None:
+    if rows:
+        notify_ready(rows)
+        signals.jobs_promoted.send_robust(sender=None, count=len(rows))
+
+
+class _ReleaseHook:
+    """A commit hook that collects the rate keys for which a transaction has parked jobs."""
+
+    __slots__ = ("has_run", "keys")
+
+    def __init__(self) -> None:
+        self.has_run = False
+        self.keys: set[str] = set()
+
+    def run_after_commit(self) -> None:
+        """Start releasing the jobs of the collected keys."""
+        self.has_run = True
+        release_keys(self.keys)
+
+
+def release_after_commit(keys: set[str]) -> None:
+    """Call `release_keys` after the caller's transaction commits, so that it never locks a rate key. Locks: none."""
+    if not keys:
+        return
+    connection = connections[database()]
+    hook = shared_hook(connection, _ReleaseHook) if connection.in_atomic_block else _ReleaseHook()
+    hook.keys |= keys
+    if not connection.in_atomic_block:
+        wake.once_committed(hook.run_after_commit)

@@ -1,0 +1,29 @@
+"""Replace the token of a rate-limited job that got its thread too late."""
+
+from __future__ import annotations
+
+import time
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import constraints, lifecycle
+from django_pgbus.tasks.execution.reporting import report_error
+
+
+def replace_missed_token(delivery: Delivery) -> None:
+    """
+    If the job has missed its start time, take a new token and sleep until it is due, a quarter of a second at most.
+
+    Requeueing would not help on a worker whose threads are always busy, because the job would be late again. If no token
+    is due soon, the job keeps its missed start time and the executor hands it back.
+    """
+    if delivery.start is None or time.monotonic() <= delivery.start.latest:
+        return
+    bound = constraints.readable(delivery.constraints).rate
+    try:
+        window = lifecycle.replace_token(delivery, bound) if bound is not None else None
+    except Exception as error:
+        report_error("replacement of a rate limit's token", error)
+        return
+    if window is not None:
+        delivery.start = window
+        time.sleep(max(0.0, window.earliest - time.monotonic()))
