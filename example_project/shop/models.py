@@ -2,11 +2,14 @@
 The shop's models.
 
 Tasks write customers, orders, payments, receipts and run times. Event handlers write stock movements, daily sales,
-welcome emails and the audit log. The ledger's consumer groups write daily totals.
+welcome emails and the audit log. The ledger's consumer groups write daily totals. Users start exports.
 """
 
 from __future__ import annotations
 
+import uuid
+
+from django.conf import settings
 from django.db import models
 from django.db.models import F, Q
 from django.utils.translation import gettext_lazy as _
@@ -191,3 +194,22 @@ class AuditEntry(models.Model):
 
     def __str__(self) -> str:
         return f"{self.topic} {self.event_id}"
+
+
+class Export(models.Model):
+    """A CSV export of the orders. `content` is empty until the job has finished."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4)
+    owner = models.ForeignKey(settings.AUTH_USER_MODEL, verbose_name=_("owner"), on_delete=models.CASCADE)
+    job_id = models.CharField(_("job"), max_length=64)
+    content = models.TextField(_("content"), blank=True)
+    orders = models.IntegerField(_("orders"), default=0)
+    created_at = models.DateTimeField(_("created at"), auto_now_add=True)
+    finished_at = models.DateTimeField(_("finished at"), null=True, blank=True)
+
+    class Meta:
+        verbose_name = _("export")
+        verbose_name_plural = _("exports")
+
+    def __str__(self) -> str:
+        return f"Export of {self.created_at:%Y-%m-%d %H:%M:%S}"

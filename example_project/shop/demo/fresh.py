@@ -36,6 +36,7 @@ from shop.models import (
     AuditEntry,
     Customer,
     DayTotal,
+    Export,
     Order,
     Payment,
     Receipt,
@@ -47,7 +48,7 @@ from shop.models import (
 from shop.streams import ledger
 
 ADMIN = "admin"
-SHOP_MODELS = (Run, AuditEntry, DayTotal, SalesDay, StockMovement, Welcome, Receipt, Payment, Order, Customer)
+SHOP_MODELS = (Export, Run, AuditEntry, DayTotal, SalesDay, StockMovement, Welcome, Receipt, Payment, Order, Customer)
 TOPICS = "orders."
 
 
