@@ -80,7 +80,7 @@ def test_a_waiting_export_is_cancelled(client, export):
 
 def test_a_running_export_stops_and_leaves_no_file(client, export):
     create_orders(3)
-    with mock.patch.object(exports, "as_cell", lambda value: cancel(export.job_id)):
+    with mock.patch.object(exports, "as_cell", side_effect=lambda value: cancel(export.job_id)):
         run_enqueued(raise_failures=False)
     assert state(export) == "cancelled"
     assert client.get(reverse("export-download", args=[export.pk])).status_code == 404

@@ -117,6 +117,9 @@ def test_a_decorator_may_supply_arguments_to_a_handler():
         (lambda: task(time_limit=1), TypeError, "timeout"),
         (lambda: task(soft_time_limit=1), TypeError, "timeout"),
         (lambda: task(max_retries=1), TypeError, "max_attempts"),
+        (lambda: task(rate_limit="10/s"), TypeError, "limits_rate"),
+        (lambda: add.update_state(), AttributeError, "report_progress"),
+        (lambda: add.AsyncResult("1"), AttributeError, "get_result"),
         (lambda: task(bind=True), TypeError, "takes_context"),
     ],
 )

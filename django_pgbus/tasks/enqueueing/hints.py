@@ -18,7 +18,7 @@ _BATCH: Final = "Use .enqueue(*args, **kwargs), and Batch to run a task after a 
 OPTIONS: Final = {
     "acks_late": _ACKS,
     "autoretry_for": "Use retry_on, an exception class or a tuple of them. Without it, every exception is retried.",
-    "base": "Leave it out: put shared behaviour into a decorator below @task, or connect to the task signals.",
+    "base": "Leave it out: put shared behaviour into PGBUS['MIDDLEWARE'] or a decorator below @task.",
     "bind": "Use takes_context=True and name the first parameter `context`.",
     "countdown": _RUN_AFTER,
     "default_retry_delay": _BACKOFF,
@@ -28,7 +28,7 @@ OPTIONS: Final = {
     "max_retries": _ATTEMPTS,
     "name": "Leave it out: a task is named by its import path.",
     "queue": "Did you mean 'queue_name'?",
-    "rate_limit": "There is no limit per unit of time. limit=Limit(to=...) limits how many jobs run at once.",
+    "rate_limit": "Use the decorator @limits_rate(to=..., per=...), with `per` in seconds. It applies across all workers.",
     "reject_on_worker_lost": _ACKS,
     "retries": _ATTEMPTS,
     "retry_backoff": _BACKOFF,
@@ -44,6 +44,7 @@ OPTIONS: Final = {
 }
 
 METHODS: Final = {
+    "AsyncResult": "Use .get_result(id). To wait for the job, use wait_for_result(id, timeout=...).",
     "apply": "Use .call(*args, **kwargs) to run the task in this process.",
     "apply_async": f"{_ENQUEUE} Options go before it: .using(run_after=..., queue_name=..., priority=...).enqueue(...).",
     "defer": _ENQUEUE,
@@ -53,6 +54,7 @@ METHODS: Final = {
     "s": _BATCH,
     "send": _ENQUEUE,
     "si": _BATCH,
+    "update_state": "Call report_progress(done, total) in the task, and read it with get_progress(result).",
 }
 
 _KEYWORDS: Final = {
