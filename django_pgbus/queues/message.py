@@ -74,7 +74,6 @@ class Delivery:
     topic: str | None = None
     server: str | None = None  # identifies the database server that an event's job was claimed from; None for a task
     ready_at: float | None = None  # monotonic time at which the job became ready, if known
-    start: StartWindow | None = None  # set when a rate-limited job has taken a token
     started: bool = False
     superseded: bool = False  # the lease is lost, so this run can no longer store an outcome
     discard: bool = False  # the job was cancelled, or an operator has asked to discard it
@@ -86,6 +85,7 @@ class Delivery:
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
     not_picked_up: Exception | None = None
     started_at: float = 0.0
+    start: StartWindow | None = None  # set when a rate-limited job has taken a token
     progress: ProgressReport | None = None  # the latest report of this run
 
     @property
