@@ -237,7 +237,7 @@ class AllJobsAdmin(BaseJobAdmin):
         visible = [place for place, model in MODELS.items() if self.link(request, model)]
         jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
         now = job_status.read_snapshot()
-        reported = progress.read(job.id for job in jobs if job.state == "running")
+        reported = progress.read(job.id for job in jobs)
         paths = {(job.task, job_labels.is_event_copy(job)) for job in jobs}
         codes = {(path, of_event): job_labels.code_at(path, of_event=of_event) for path, of_event in paths}
         for job in jobs:

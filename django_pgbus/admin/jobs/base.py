@@ -161,7 +161,7 @@ class BaseJobAdmin(EventCopiesAdmin):
         situation = job_status.read_snapshot()
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
         masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
-        reported = progress.read(row.pk for row in rows if _may_have_progress(row))
+        reported = {} if self.model in {Delayed, BlockedExecution} else progress.read(row.pk for row in rows)
         for row in rows:
             row.progress = reported.get(row.pk)
             if row.pk in masked:
@@ -294,11 +294,6 @@ class BaseJobAdmin(EventCopiesAdmin):
             return {}
         url = self.link(request, TABLES[found.state], "change", quote(pk))
         return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
-
-
-def _may_have_progress(row: Any) -> bool:
-    """Return whether the job is running or has ended. A waiting job has no progress."""
-    return row.leased_until is not None if isinstance(row, Message) else isinstance(row, (Archived, DeadLetter))
 
 
 def _import_key(row: Any) -> tuple[str, bool]:
