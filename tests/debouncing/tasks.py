@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, task
+from django_pgbus import debounce, ensures_uniqueness, limits_concurrency, limits_rate, task
 from tests.sessions import execute
 
 
@@ -39,6 +39,13 @@ def exclusive(key, value=None):
 @debounce(key=_key, wait=500)
 @task(sensitive=("key",))
 def secret(key, value=None): ...
+
+
+@debounce(key=_key, wait=500)
+@limits_rate(to=1, per=3600)
+@task
+def hourly(key, value=None):
+    return value
 
 
 @debounce(key=_key, wait=0.05)

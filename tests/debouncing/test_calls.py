@@ -13,7 +13,7 @@ from django_pgbus.tasks.compat import InvalidTask, task_enqueued
 from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import assert_enqueued, run_enqueued
-from tests.debouncing.tasks import exclusive, let_pass, limited, reindex, secret, uncapped
+from tests.debouncing.tasks import exclusive, hourly, let_pass, limited, reindex, secret, uncapped
 from tests.line import claim_one, fail, make_due, snooze, state, succeed
 
 pytestmark = pytest.mark.django_db
@@ -144,6 +144,14 @@ def test_a_limit_keeps_the_second_job_waiting_for_the_first(declared):
     assert (start(), state(int(second.id))) == (None, "parked")
     succeed(running)
     assert values() == [3]
+
+
+def test_a_rate_limit_counts_the_merged_jobs():
+    enqueue_many(hourly, [(["a", 1], {}), (["b", 2], {})])
+    enqueue_many(hourly, [(["a", 3], {}), (["b", 4], {})])
+    let_pass(600)
+    (first,) = run_enqueued()
+    assert sorted([first.return_value, *values()]) == [3, 4]
 
 
 def test_expiry_counts_from_the_postponed_due_time():
