@@ -12,13 +12,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Final
+from typing import Final, Literal
 from uuid import UUID
 
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.tasks import stats_sql
+from django_pgbus.tasks.outcomes import EXPIRED
+
+DiscardReason = Literal["cancelled", "expired", "other"]
 
 MESSAGES: Final = "line"
 DELAYED: Final = "delayed"
@@ -40,6 +43,7 @@ STATES: Final = {
 MAX_JOB_ID: Final = 2**63 - 1
 MAX_PAGE_SIZE: Final = 50
 MAX_SCANNED_ROWS: Final = 10_000  # rows scanned per table for filters that have no index
+MAX_RECENT_ROWS: Final = 50_000  # archive rows that `recently_discarded()` scans
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -257,6 +261,30 @@ def counts() -> JobCounts:
         dead=of_queues.dead,
         finished=_count(row.finished),
     )
+
+
+def discard_reason(state: str, note: str) -> DiscardReason | None:
+    """
+    Return why a job was discarded, or None if it was not. `note` is the note that was archived with it.
+
+    `cancel()` and an operator's discard leave no note. The "other" jobs are duplicates and discarded dead letters.
+    """
+    if state != "discarded":
+        return None
+    if note == EXPIRED:
+        return "expired"
+    return "other" if note else "cancelled"
+
+
+def recently_discarded(seconds: float) -> dict[DiscardReason, Count]:
+    """Return how many jobs were discarded in the last `seconds`, by reason. Scans at most `MAX_RECENT_ROWS` jobs."""
+    row = stats_sql.RECENTLY_DISCARDED.row(seconds=seconds, limit=MAX_RECENT_ROWS)
+    more = row.scanned == MAX_RECENT_ROWS
+    return {
+        "cancelled": Count(row.cancelled, more),
+        "expired": Count(row.expired, more),
+        "other": Count(row.other, more),
+    }
 
 
 def _count(number: int) -> Count:

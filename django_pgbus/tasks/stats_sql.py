@@ -345,3 +345,21 @@ COUNTS = Statement(
            ) AS finished
     """
 )
+
+# Counts the discarded jobs among the newest `limit` jobs that finished in the last `seconds`. The outcome is not indexed,
+# because every job would pay for that index. The notes are interpreted as in `stats.discard_reason()`.
+RECENTLY_DISCARDED = Statement(
+    sql="""
+    SELECT count(*) AS scanned,
+           count(*) FILTER (WHERE outcome = 'discarded' AND note = '') AS cancelled,
+           count(*) FILTER (WHERE outcome = 'discarded' AND note = 'expired') AS expired,
+           count(*) FILTER (WHERE outcome = 'discarded' AND note NOT IN ('', 'expired')) AS other
+    FROM (
+        SELECT outcome, note
+        FROM pgbus_archive
+        WHERE finished_at > statement_timestamp() - make_interval(secs => %(seconds)s::float8)
+        ORDER BY finished_at DESC
+        LIMIT %(limit)s::int
+    ) AS recent
+    """
+)

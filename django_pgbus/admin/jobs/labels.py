@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -21,6 +22,9 @@ from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.stats import ListedJob
 
 MAX_KEY_CHARACTERS: Final = 60
+JOB_CANCELLED: Final = gettext_lazy(
+    "The job was cancelled by code or discarded by an operator, and will not run again."
+)
 JOB_EXPIRED: Final = gettext_lazy("The job expired before it could run, or run again.")
 
 
@@ -39,8 +43,19 @@ def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
         case Archived.Outcome.SKIPPED:
             return job_status.describe_finished(state, event_payloads.why_skipped(reason))
         case Archived.Outcome.DISCARDED:
-            return job_status.describe_finished(state, note(reason))
+            return discarded(reason)
     return job_status.describe_finished(state)
+
+
+def discarded(stored_note: str) -> DisplayStatus:
+    """Return the status of a discarded job, which says whether the job was cancelled or has expired."""
+    status = job_status.describe_finished(Archived.Outcome.DISCARDED, note(stored_note))
+    match stats.discard_reason(Archived.Outcome.DISCARDED, stored_note):
+        case "cancelled":
+            return replace(status, state=gettext("cancelled"), reason=JOB_CANCELLED)
+        case "expired":
+            return replace(status, state=gettext("expired"))
+    return status
 
 
 def note(stored: str) -> str:

@@ -24,7 +24,7 @@ from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
-from django_pgbus.tasks.outcomes import EXPIRED
+from django_pgbus.tasks.stats import discard_reason
 
 DUE_FIRST_NOTICE: Final = _("Only the jobs that are due first in each queue were searched.")
 TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
@@ -187,8 +187,8 @@ class ArchivedAdmin(BaseJobAdmin):
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""
-        if row.note == EXPIRED:
-            return job_status.describe_finished(row.outcome, job_labels.JOB_EXPIRED)
+        if discard_reason(row.outcome, row.note) in {"cancelled", "expired"}:
+            return job_labels.discarded(row.note)
         if row.outcome == Archived.Outcome.DISCARDED:
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome == Archived.Outcome.SKIPPED:

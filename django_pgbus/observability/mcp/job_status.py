@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability.mcp import formatting
-from django_pgbus.tasks.outcomes import EXPIRED
+from django_pgbus.tasks.stats import discard_reason
 
 FINISHED_REASONS: Final = {
     "succeeded": "The job succeeded.",
@@ -41,7 +41,10 @@ def describe_status(job: Any, situation: SystemSnapshot) -> StatusDescription:
 
 
 def _discard_note(job: Any) -> str:
-    if job.reason == EXPIRED:
+    reason = discard_reason(job.state, job.reason)
+    if reason == "cancelled":
+        return "The job was cancelled by cancel() or discarded by an operator, and will not run again."
+    if reason == "expired":
         return "The job expired before it could run, or run again."
     note = formatting.name(job.reason) if job.state == "discarded" else ""
     return f"{FINISHED_REASONS.get(job.state, '')} {note}".strip()

@@ -6,6 +6,7 @@ from typing import Final
 
 from django_pgbus.observability.families import Section
 from django_pgbus.observability.sections import (
+    archive,
     batches,
     concurrency,
     database,
@@ -29,6 +30,7 @@ SECTIONS: Final[tuple[Section, ...]] = (
     batches.SECTION,
     schedules.SECTION,
     runs.SECTION,
+    archive.SECTION,
     workers.SECTION,
     database.SECTION,
 )

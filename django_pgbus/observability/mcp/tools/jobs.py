@@ -19,7 +19,7 @@ from django_pgbus.observability.mcp.payloads import AttemptInfo
 from django_pgbus.progress import store as progress
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.job_options import options_in
-from django_pgbus.tasks.stats import Page
+from django_pgbus.tasks.stats import DiscardReason, Page
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
 Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty for all.")]
@@ -46,6 +46,9 @@ class JobSummary:
     `since` is when the job entered its current state. `exception` is the class of its last recorded error. `key` is the
     key that a parked job waits for (a uniqueness or concurrency key). `event_id` and `topic` are set if the job delivers
     an event to a handler.
+
+    `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
+    stopped yet.
     """
 
     id: int
@@ -54,6 +57,8 @@ class JobSummary:
     state: str
     standing: str
     reason: str
+    discard_reason: DiscardReason | None
+    cancel_requested: bool
     priority: int
     attempts: int
     enqueued_at: datetime
@@ -89,6 +94,9 @@ class JobInfo:
     tracebacks are redacted unless the caller asked for them and the server allows it; `redaction` explains why.
     `max_attempts` is null if this process cannot import `task`. `in_line_since` is when the job entered its queue. The
     uniqueness and concurrency keys and `limit` are those that the job was enqueued with.
+
+    `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
+    stopped yet.
     """
 
     id: int
@@ -98,6 +106,8 @@ class JobInfo:
     state: str
     standing: str
     reason: str
+    discard_reason: DiscardReason | None
+    cancel_requested: bool
     priority: int
     attempts: int
     max_attempts: int | None
@@ -160,6 +170,8 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
         state=job.state,
         standing=status.state,
         reason=status.reason,
+        discard_reason=stats.discard_reason(job.state, job.reason),
+        cancel_requested=job.discard_requested,
         priority=job.priority,
         attempts=job.attempts,
         max_attempts=code.max_attempts,
@@ -236,6 +248,8 @@ def _one(job: stats.ListedJob, situation: SystemSnapshot, reported: progress.Job
         state=job.state,
         standing=status.state,
         reason=status.reason,
+        discard_reason=stats.discard_reason(job.state, job.reason),
+        cancel_requested=job.discard_requested,
         priority=job.priority,
         attempts=job.attempts,
         enqueued_at=formatting.known_utc(job.enqueued_at),
