@@ -6,7 +6,7 @@ from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.events.models import Subscription
 from django_pgbus.idempotency.models import EventCount, ProcessedEvent
 from django_pgbus.insights.models import RunCount
-from django_pgbus.progress.models import Progress
+from django_pgbus.progress.models import StoredProgress
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
 from django_pgbus.rates.models import RateLimit
 from django_pgbus.schedules.models import Schedule, ScheduleVersion
@@ -38,7 +38,6 @@ __all__ = [
     "Level",
     "Message",
     "ProcessedEvent",
-    "Progress",
     "QueueState",
     "RangeLease",
     "RateLimit",
@@ -48,6 +47,7 @@ __all__ = [
     "ScheduleVersion",
     "Semaphore",
     "Slot",
+    "StoredProgress",
     "StreamLog",
     "Subscription",
     "UniquenessKey",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db import models
 
 
-class Progress(models.Model):
+class StoredProgress(models.Model):
     """The latest progress that a job has reported."""
 
     # Not a foreign key, because a job moves between tables.

@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync
 from django.utils.translation import gettext_lazy
 
 from django_pgbus import aget_progress, areport_progress, get_progress, report_progress, signals, task
-from django_pgbus.models import Progress
+from django_pgbus.models import StoredProgress
 from django_pgbus.progress import store
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
@@ -167,7 +167,7 @@ class TestAttempts:
         expire_leases(id)
         release(id)
         report(first, 9)
-        assert not Progress.objects.exists()
+        assert not StoredProgress.objects.exists()
         second = claim_one()
         store.write({second: ProgressReport(2, 10, ""), first: ProgressReport(9, 10, "")})
         succeed(second)
@@ -179,7 +179,7 @@ class TestAttempts:
         delivery = claim_one()
         delivery.claimed_at -= 1_000_000
         report(delivery, 1)
-        assert not Progress.objects.exists()
+        assert not StoredProgress.objects.exists()
 
     def test_a_dead_letter_keeps_its_progress_until_it_is_redriven(self):
         (id,) = put()
@@ -202,7 +202,7 @@ class TestAttempts:
         assert store.purge() == 0
         execute("UPDATE pgbus_progress SET check_at = statement_timestamp()")
         assert (store.purge(), store.purge()) == (4, 0)
-        assert {row.job_id for row in Progress.objects.all()} == {running.id, archived.id, dead.id}
+        assert {row.job_id for row in StoredProgress.objects.all()} == {running.id, archived.id, dead.id}
 
     def test_running_jobs_are_written_once_per_interval_and_only_after_a_new_report(self):
         (id,) = put()
