@@ -23,6 +23,7 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import cancelling, lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
+from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.progress import store_reports
 from django_pgbus.testing import sql
@@ -220,7 +221,7 @@ class _InlineExecutor(Executor):
     def _settled_before(run: JobRun) -> bool:
         # Inside a transaction, skip the check for whether the commit succeeded. It reconnects to the database, which
         # would destroy the test's transaction.
-        return not connections[database()].in_atomic_block and Executor._settled_before(run)
+        return not connections[database()].in_atomic_block and settled_before(run)
 
 
 def call_in_savepoints(call: Callable[[], T]) -> T:

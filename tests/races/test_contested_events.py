@@ -146,7 +146,7 @@ def test_what_was_picked_up_when_a_receiver_exits_goes_back():
 
 
 def test_a_worker_that_cannot_declare_works_and_tries_again(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.loops.fetch.DECLARE_RETRY_SECONDS", 0.3)
+    monkeypatch.setattr("django_pgbus.worker.loops.subscriptions.DECLARE_RETRY_SECONDS", 0.3)
     execute("UPDATE pgbus_subscriptions SET declared_at = declared_at - interval '1 hour'")
     with sessions() as person:
         person.open()

@@ -15,13 +15,12 @@ import contextlib
 import threading
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
 from functools import partial
 from types import CoroutineType
 from typing import Any, Final
 
 from asgiref.sync import async_to_sync, sync_to_async
-from django.db import DatabaseError, OperationalError, connections, transaction
+from django.db import OperationalError, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
@@ -29,16 +28,24 @@ from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTi
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import constraints, lifecycle, tracing
+from django_pgbus.tasks import constraints, tracing
 from django_pgbus.tasks.batching import batch
-from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, unstorable, wrapping
+from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, wrapping
 from django_pgbus.tasks.execution.awaiting import (
     await_uncancelled,
     await_while_leased,
     await_with_timeout,
     caught_cancellation,
 )
-from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe, path_of, while_handling
+from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.tasks.execution.job_run import (
+    JobRun,
+    archived,
+    encoded_result,
+    forbids_retry,
+    scrub_of,
+    settled_before,
+)
 from django_pgbus.tasks.execution.reporting import (
     asend_safely,
     report_dead_letter,
@@ -56,7 +63,7 @@ from django_pgbus.tasks.execution.run_outcomes import (
     outcome_of_failure,
     record_for_tracing,
 )
-from django_pgbus.tasks.execution.runnable import Call, Runnable, load
+from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
@@ -65,7 +72,13 @@ from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
 
 # A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
-_OWN_MODULES: Final = (__name__, wrapping.__name__, await_with_timeout.__module__, asend_safely.__module__)
+_OWN_MODULES: Final = (
+    __name__,
+    JobRun.__module__,
+    wrapping.__name__,
+    await_with_timeout.__module__,
+    asend_safely.__module__,
+)
 
 MAX_CONFLICT_TRIES: Final = 3
 # Seconds to delay a job that could not start for a reason outside the job, such as a database error.
@@ -154,7 +167,7 @@ class Executor:
             value = self._await_returned(run, value)
         if run.delivery.cancel_seen:
             raise JobCancelled
-        return value, "null" if value is None else _encoded(run, value)
+        return value, "null" if value is None else encoded_result(run, value)
 
     async def arun(self, run: JobRun) -> Outcome:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
@@ -175,7 +188,7 @@ class Executor:
             value = await self._acall(run)
             if run.delivery.discard and (run.delivery.cancel_seen or caught_cancellation()):
                 raise JobCancelled
-            encoded = "null" if value is None else _encoded(run, value)
+            encoded = "null" if value is None else encoded_result(run, value)
         except BaseException as error:
             # Check for cancellation whatever the exception is: a cancelled job's cleanup can fail, or a library can wrap
             # the error.
@@ -261,22 +274,22 @@ class Executor:
                             value = self._await_returned(run, value)
                     if run.delivery.cancel_seen:
                         raise JobCancelled
-                    encoded = _encoded(run, value)
+                    encoded = encoded_result(run, value)
                     ended = time.monotonic()
                     success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
-                    if not _archived(run, success):
+                    if not archived(run, success):
                         raise TaskSuperseded("The job lost its lease, so its transaction is rolled back.")
                     run.delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
             except BaseException as error:
                 if committed.is_set():
-                    report_error(f"on_commit() of {run.delivery.task}", describe(error, scrub=_scrub_of(run)).exc_info)
+                    report_error(f"on_commit() of {run.delivery.task}", describe(error, scrub=scrub_of(run)).exc_info)
                     break
                 if not isinstance(error, OperationalError):
                     raise
                 if is_conflict(error) and tries < MAX_CONFLICT_TRIES:
                     self._reload_arguments(run)
                     continue
-                if is_connection_loss(error) and self._settled_before(run):
+                if is_connection_loss(error) and settled_before(run):
                     break
                 raise
             break
@@ -294,16 +307,6 @@ class Executor:
         run.call.subject = None
         run.runnable.open(run.call, self._worker)
         run.runnable.enter(run.call)
-
-    @staticmethod
-    def _settled_before(run: JobRun) -> bool:
-        for _ in range(10):
-            connections[database()].close()
-            try:
-                return bool(lifecycle.settled_before([run.delivery]))
-            except OperationalError:
-                time.sleep(1.0)  # Wait for the database. Once the lease has expired, the answer no longer matters.
-        return False
 
     # --- outcomes -------------------------------------------------------------------------------------
 
@@ -346,7 +349,7 @@ class Executor:
     def _failed(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
         """Return a retry or a dead letter for a failed attempt, even if handling the failure raises too."""
         try:
-            scrub = _scrub_of(run)
+            scrub = scrub_of(run)
             failure = describe(error, *_OWN_MODULES, scrub=scrub)
             # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
             return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure, limit))
@@ -365,7 +368,7 @@ class Executor:
             runnable.remember(call, failure.path, failure.traceback)
         delay: float | None = None
         reason = "exhausted"
-        if _forbids_retry(run, error):
+        if forbids_retry(run, error):
             reason = "gave_up"
         elif delivery.attempts < limit:
             delay = None if run.returned else self._retry_delay(run, error)
@@ -385,7 +388,7 @@ class Executor:
         # Omit the traceback, because its secrets cannot be masked here.
         text = f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
         entry = self._error_entry(run, error, text)
-        if delivery.attempts >= limit or run.returned or _forbids_retry(run, error):
+        if delivery.attempts >= limit or run.returned or forbids_retry(run, error):
             return outcome_of_failure(
                 run.call, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
             )
@@ -410,7 +413,7 @@ class Executor:
         failures = run.delivery.attempts
         try:
             subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
-            return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=_scrub_of(run))
+            return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=scrub_of(run))
         except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
             report_error(signals.RECEIVER, receiver_error)
             return backoff.default_delay(failures)
@@ -443,69 +446,6 @@ class Executor:
             "attempt": run.delivery.attempts,
             **for_error_entry(run.delivery.payload),
         }
-
-
-@dataclass(slots=True)
-class JobRun:
-    """A job that is ready to be called."""
-
-    executor: Executor
-    delivery: Delivery
-    call: Call
-    # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
-    # repeat its effects.
-    returned: bool = False
-
-    @property
-    def runnable(self) -> Runnable:
-        """Return the task or handler. It must already be loaded."""
-        assert self.call.runnable is not None
-        return self.call.runnable
-
-    @property
-    def began(self) -> float:
-        """Return the monotonic time at which the run began."""
-        return self.call.began
-
-    def sync(self) -> Outcome:
-        """Run the job in this thread, in a fresh context that holds no variables of earlier jobs."""
-        try:
-            return scope.fresh_context().run(self.executor.run, self)
-        except BaseException as error:  # A late timeout, or a bug in the executor, must not end the thread.
-            return self.executor.outcome_after_internal_error(self, error)
-
-
-def _encoded(run: JobRun, value: Any) -> str:
-    """Return the return value as JSON. If it cannot be stored, raise InvalidPayload and prevent a retry."""
-    try:
-        return run.runnable.encoded(value)
-    except BaseException as error:
-        # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
-        problem = unstorable.bad_result(error)
-    run.returned = True
-    raise problem
-
-
-def _forbids_retry(run: JobRun, error: BaseException) -> bool:
-    """Return whether GiveUp or the retry rules end the job. They do not apply to an error from before the call."""
-    return run.delivery.started and not run.runnable.policy.retries(error)
-
-
-def _archived(run: JobRun, success: Success) -> bool:
-    """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `_encoded`."""
-    try:
-        return bool(lifecycle.succeed([success], success.ended))
-    except DatabaseError as error:
-        if not unstorable.is_refusal(error):
-            raise
-        run.returned = True
-        raise unstorable.refused_result(error) from None
-
-
-def _scrub_of(run: JobRun) -> Scrub | None:
-    """Return the function that masks the secrets of a run, or None if it declares none."""
-    runnable = run.call.runnable
-    return partial(runnable.scrubbed, call=run.call) if runnable is not None and runnable.policy.sensitive else None
 
 
 def _last_traceback(delivery: Delivery) -> str:

@@ -21,14 +21,13 @@ from uuid import UUID
 from django_pgbus import signals
 from django_pgbus.idempotency import claims
 from django_pgbus.postgres.own_connection import PIN_PLANS
-from django_pgbus.postgres.retrying import is_conflict, is_connection_loss
+from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import delayed, heartbeat, sweeps, wake
 from django_pgbus.queues.claimer import Claimer, PollResult
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import PickedUp
-from django_pgbus.worker import sql
+from django_pgbus.worker.acquiring import try_acquire
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.cancellations import Cancellations
@@ -36,13 +35,13 @@ from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.contended import ContendedJobs
 from django_pgbus.worker.loops.fast_poll import FastPoll
 from django_pgbus.worker.loops.paced import PacedJobs
+from django_pgbus.worker.loops.subscriptions import SubscriptionWriter
 from django_pgbus.worker.loops.suspect_gate import SuspectGate
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 MAX_JOBS_PER_CLAIM: Final = 200
 POLL_AFTER_MOVE_SECONDS: Final = 0.05  # delay of the next poll after due jobs were moved
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
-DECLARE_RETRY_SECONDS: Final = 15.0  # between attempts to write the event subscriptions
 STALL_CHECK_SECONDS: Final = 0.005  # between checks for buffered jobs that are stuck behind a long job
 # How long to keep claiming from a level (a queue and priority) that a notification named but the levels table does not
 # list. Producers write that table's row at least once a minute.
@@ -75,11 +74,7 @@ class FetchLoop(ConnectedLoop):
         self._reporter = reporter
         self._stop_run = stop_run
         self._cancellations = Cancellations(held, stop_run, force_stop)
-        self._declare = declare
-        self._declare_at = 0.0  # when to write the event subscriptions; infinite once they are written
-        # Database time of the newest event subscription, read after writing ours. If it later goes back, a failover lost
-        # them.
-        self._last_declared = 0.0
+        self._subscriptions = SubscriptionWriter(self, declare)
         self._new_server = False  # a poll detected a failover, and the cached state is not yet reset
         self._completer_is_behind = completer_is_behind
         self._waits_for_completer = False
@@ -163,28 +158,10 @@ class FetchLoop(ConnectedLoop):
         for delivery in (*renewal.superseded, *renewal.discarded):
             self._stop_run(delivery)
         sweeps.find_levels()
-        if self._last_declared and sql.LAST_DECLARED.row().seconds < self._last_declared:
-            # A failover lost the event subscriptions, so write them again. They are not rewritten at every reconnect,
-            # because a newer release may have replaced them.
-            self._declare_at = 0.0
+        self._subscriptions.check_if_lost()
         self._claimer.forget()
         self._next_poll = 0.0
         self._may_have_work = True
-
-    def _declare_subscriptions(self) -> None:
-        """Write this code's event subscriptions once. A failure is retried later and does not stop jobs from running."""
-        if time.monotonic() < self._declare_at:
-            return
-        self._declare_at = time.monotonic() + DECLARE_RETRY_SECONDS
-        try:
-            if self._declare():
-                self._last_declared = sql.LAST_DECLARED.row().seconds
-        except Exception as error:
-            if self.is_loss(error):
-                raise
-            signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
-        else:
-            self._declare_at = float("inf")
 
     def work(self) -> float:
         """Do one round and return the seconds to wait before the next."""
@@ -201,10 +178,10 @@ class FetchLoop(ConnectedLoop):
                 self.drained = True
             self._requeue(())
             return CONTENDED_RETRY_SECONDS if self._to_requeue else 3600.0
-        self._declare_subscriptions()
+        self._subscriptions.write_if_due()
         if not self._groups:  # This process only consumes streams.
             self._found_nothing = True
-            return max(0.0, self._declare_at - time.monotonic())
+            return max(0.0, self._subscriptions.due_at - time.monotonic())
         self._requeue(())  # Retry jobs that a lost connection or a row lock kept from being requeued.
         self._read_notifications()
         self._may_have_work |= self._paced.start_due()
@@ -318,7 +295,7 @@ class FetchLoop(ConnectedLoop):
     def _acquire(self, group: QueueGroup, deliveries: list[Delivery]) -> list[Delivery]:
         """Acquire the jobs' concurrency slots, uniqueness keys and idempotency records. Return the jobs that may run."""
         try:
-            picked = self._try_acquire([delivery for delivery in deliveries if delivery.constraints is not None])
+            picked = try_acquire([one for one in deliveries if one.constraints is not None], self.is_loss)
         except BaseException:  # A signal receiver may even raise SystemExit.
             self._to_requeue.extend(deliveries)  # Requeue all, as it is unknown which slots and keys they hold.
             raise
@@ -328,25 +305,6 @@ class FetchLoop(ConnectedLoop):
         self._contended.add(group, picked.contested)
         cannot_run = {id(delivery) for delivery in (*dropped, *picked.contested)}
         return [delivery for delivery in deliveries if id(delivery) not in cannot_run]
-
-    def _try_acquire(self, deliveries: list[Delivery]) -> PickedUp:
-        """
-        Acquire the concurrency slots, uniqueness keys and idempotency records of all jobs at once, or one by one on error.
-
-        A job that causes an error is marked so that `Executor.prepare` does not run it. The other jobs are unaffected.
-        """
-        try:
-            return lifecycle.pick_up(deliveries)
-        except Exception as error:
-            if self.is_loss(error) or is_conflict(error):
-                raise
-            if len(deliveries) == 1:
-                deliveries[0].not_picked_up = error
-                return PickedUp(taken=deliveries)
-        picked = PickedUp()
-        for delivery in deliveries:
-            picked.add(self._try_acquire([delivery]))
-        return picked
 
     def _retry_contended(self) -> float:
         """Retry the jobs that a row lock kept from starting, if it is time. Return the seconds until the next try."""

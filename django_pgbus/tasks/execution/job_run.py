@@ -1,0 +1,96 @@
+"""`JobRun`, the state of one run of a job, and the executor's steps that need only this state."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from django.db import DatabaseError, OperationalError, connections
+
+from django_pgbus.conf import database
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.execution import scope, unstorable
+from django_pgbus.tasks.execution.failures import Scrub
+from django_pgbus.tasks.execution.run_outcomes import Outcome
+from django_pgbus.tasks.execution.runnable import Call, Runnable
+from django_pgbus.tasks.outcomes import Success
+
+if TYPE_CHECKING:
+    from django_pgbus.tasks.execution.executor import Executor
+
+
+@dataclass(slots=True)
+class JobRun:
+    """A job that is ready to be called."""
+
+    executor: Executor
+    delivery: Delivery
+    call: Call
+    # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
+    # repeat its effects.
+    returned: bool = False
+
+    @property
+    def runnable(self) -> Runnable:
+        """Return the task or handler. It must already be loaded."""
+        assert self.call.runnable is not None
+        return self.call.runnable
+
+    @property
+    def began(self) -> float:
+        """Return the monotonic time at which the run began."""
+        return self.call.began
+
+    def sync(self) -> Outcome:
+        """Run the job in this thread, in a fresh context that holds no variables of earlier jobs."""
+        try:
+            return scope.fresh_context().run(self.executor.run, self)
+        except BaseException as error:  # A late timeout, or a bug in the executor, must not end the thread.
+            return self.executor.outcome_after_internal_error(self, error)
+
+
+def encoded_result(run: JobRun, value: Any) -> str:
+    """Return the return value as JSON. If it cannot be stored, raise InvalidPayload and prevent a retry."""
+    try:
+        return run.runnable.encoded(value)
+    except BaseException as error:
+        # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
+        problem = unstorable.bad_result(error)
+    run.returned = True
+    raise problem
+
+
+def forbids_retry(run: JobRun, error: BaseException) -> bool:
+    """Return whether GiveUp or the retry rules end the job. They do not apply to an error from before the call."""
+    return run.delivery.started and not run.runnable.policy.retries(error)
+
+
+def archived(run: JobRun, success: Success) -> bool:
+    """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `encoded_result`."""
+    try:
+        return bool(lifecycle.succeed([success], success.ended))
+    except DatabaseError as error:
+        if not unstorable.is_refusal(error):
+            raise
+        run.returned = True
+        raise unstorable.refused_result(error) from None
+
+
+def settled_before(run: JobRun) -> bool:
+    """Reconnect and return whether the job was archived before the connection was lost."""
+    for _ in range(10):
+        connections[database()].close()
+        try:
+            return bool(lifecycle.settled_before([run.delivery]))
+        except OperationalError:
+            time.sleep(1.0)  # Wait for the database. Once the lease has expired, the answer no longer matters.
+    return False
+
+
+def scrub_of(run: JobRun) -> Scrub | None:
+    """Return the function that masks the secrets of a run, or None if it declares none."""
+    runnable = run.call.runnable
+    return partial(runnable.scrubbed, call=run.call) if runnable is not None and runnable.policy.sensitive else None
