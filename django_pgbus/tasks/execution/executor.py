@@ -156,7 +156,11 @@ class Executor:
                 ended = self._attempt(run)
         except BaseException as error:
             return self._outcome_of_exception(run, error)
-        return self._succeeded(run, ended[0], ended[1]) if isinstance(ended, tuple) else ended
+        if not isinstance(ended, tuple):
+            return ended
+        now = time.monotonic()
+        send_safely(runnable.send_succeeded, call, ended[0])
+        return Success(delivery=run.delivery, result=ended[1], ran_for=now - call.began, ended=now)
 
     def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
         """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""
@@ -309,11 +313,6 @@ class Executor:
         run.runnable.enter(run.call)
 
     # --- outcomes -------------------------------------------------------------------------------------
-
-    def _succeeded(self, run: JobRun, value: Any, encoded: str) -> Outcome:
-        ended = time.monotonic()
-        send_safely(run.runnable.send_succeeded, run.call, value)
-        return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
 
     def _outcome_of_exception(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome of a run that raised."""
