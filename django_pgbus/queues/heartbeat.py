@@ -95,6 +95,7 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     )
     for delivery in deliveries:
         if delivery.id in renewed:
+            delivery.claim_sent_at = min(delivery.claim_sent_at, delivery.confirmed_at)
             # Record the renewal before the `on_renewed` callbacks run, since they may fail. The job's lease alone
             # decides who may run the job.
             delivery.confirmed_at = sent

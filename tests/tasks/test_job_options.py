@@ -32,12 +32,15 @@ from django_pgbus import (
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
+from django_pgbus.queues import heartbeat
 from django_pgbus.schedules.jobs import SLOT_PREFIX
 from django_pgbus.tasks import job_options, lifecycle
 from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.execution import expiry
 from django_pgbus.tasks.execution.current import current_job
+from django_pgbus.tasks.execution.runnable import Call
 from django_pgbus.testing import deliver_published, run_enqueued
-from tests.line import claim
+from tests.line import LEASE, claim, holding
 from tests.running import run_burst
 
 pytestmark = pytest.mark.django_db
@@ -171,6 +174,15 @@ def test_an_expired_job_does_not_run_and_frees_its_key_and_slot():
     assert Archived.objects.values_list("outcome", "note").get() == ("discarded", "expired")
     assert not UniquenessKey.objects.exists()
     assert not Slot.objects.exists()
+
+
+def test_a_lease_renewal_does_not_hide_the_time_that_a_claimed_job_waited_for_a_thread():
+    plain.using(expires=60).enqueue()
+    (delivery,) = claim()
+    delivery.confirmed_at -= 61  # as if the claim had been sent 61 seconds ago
+    for _ in range(2):
+        heartbeat.renew(holding(delivery), LEASE)
+    assert expiry.expires_within(Call(delivery, None, time.monotonic()), 0.0)
 
 
 def test_a_retry_past_the_deadline_does_not_run_and_fails_the_batch():

@@ -26,7 +26,8 @@ def expires_within(call: Call, delay: float) -> bool:
     if deadline is None:
         return False
     # The claim read the database's clock. This machine's clock only measures the time since then.
-    elapsed = time.monotonic() - min(call.began, delivery.confirmed_at)
+    # A renewal writes `claim_sent_at` before `confirmed_at`, so they are read in the other order.
+    elapsed = time.monotonic() - min(call.began, delivery.confirmed_at, delivery.claim_sent_at)
     return delivery.claimed_at / 1e6 + elapsed + delay >= deadline
 
 
