@@ -23,6 +23,8 @@ KILLS: Final = frozenset({"kill_child", "kill_worker", "poison"})
 STOPS: Final = frozenset({"deploy", "skew", "kill_supervisor"})  # SIGTERM: what does not end in time is handed back
 # Silence: leases lapse.
 SILENCES: Final = frozenset({"stop_child", "stop_worker", "stall", "stall_and_reset", "refuse", "restart", "starved"})
+# The process itself did not run, so any time may have passed between two of its instructions.
+FREEZES: Final = frozenset({"stop_child", "stop_worker", "starved"})
 # Sessions end: a transaction with them, and the reply of a claim, whose jobs then nobody knows of.
 LOSSES: Final = frozenset(
     {"restart", "end_job_sessions", "end_pgbus_sessions", "drop", "cut", "refuse", "stall_and_reset"}

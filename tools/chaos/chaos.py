@@ -187,6 +187,7 @@ class Chaos:
     def read(self, producers: Iterable[Producer], sampler: Sampler, unsettled: int) -> None:
         """Read the books and check them."""
         execute(tables.INDEXES)
+        execute(tables.END_CANCELLED_RUNS)
         with transaction.atomic():  # one snapshot: workers may be at it still
             execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             self._check(producers, sampler)

@@ -12,7 +12,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
-from tools.chaos import steps
+from tools.chaos import control_checks, steps
 from tools.chaos.causes import KILLS, LOSSES, STOPS, Causes
 from tools.chaos.records import Ending, Move, Records, Run
 from tools.chaos.resources import connections_leaked, memory_grown
@@ -107,8 +107,11 @@ def effects(records: Records) -> Iterator[str]:
 
 def wrong_endings(records: Records) -> Iterator[str]:
     """Yield each job that ended otherwise than it should: dead letters that should not be, and successes."""
+    cancelled = records.cancelled()
     for id, sent in records.sent.items():
         for ending in records.endings.get(id, []):
+            if (ending.how == "discarded" and id in cancelled) or (ending.how == "expired" and id in records.deadlines):
+                continue  # `control_checks` checks the time of these endings.
             if sent.kind in DIES:
                 if ending.place != "dead" or not FEW <= ending.attempts <= FEW + 1:
                     yield f"#{id} ({sent.kind}) should have died after {FEW} attempts: {_ended(ending)}"
@@ -160,6 +163,17 @@ CHECKS: Final[dict[str, Callable[[Records], Iterator[str]]]] = {
     "counted": steps.counted,
     "lapsed": steps.lapsed,
     "paused": steps.paused,
+    "cancel-ignored": control_checks.cancel_ignored,
+    "cancel-late": control_checks.cancel_late,
+    "cancel-outcomes": control_checks.cancel_outcomes,
+    "unreleased": control_checks.unreleased,
+    "batch-failures": control_checks.batch_failures,
+    "started-late": control_checks.started_late,
+    "expired-early": control_checks.expired_early,
+    "over-the-rate": control_checks.over_the_rate,
+    "rate-attempts": control_checks.rate_attempts,
+    "debounce-lost": control_checks.debounce_lost,
+    "debounce-early": control_checks.debounce_early,
 }
 
 

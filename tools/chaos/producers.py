@@ -6,6 +6,7 @@ So what is noted was committed, and what was committed is noted, whatever became
 
 from __future__ import annotations
 
+import time
 import uuid
 from collections.abc import Callable, Iterable
 from datetime import timedelta
@@ -13,9 +14,9 @@ from typing import Any, Final
 
 from django.db import connection, transaction
 
-from django_pgbus import Batch, publish_many
-from tools.chaos import events, schedules, tasks
-from tools.chaos.tables import SENT
+from django_pgbus import Batch, cancel, publish_many
+from tools.chaos import control_tasks, events, schedules, tasks
+from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, SENT
 from tools.storm import batches, event_handlers
 from tools.storm.sending import Sender
 
@@ -41,15 +42,28 @@ KINDS: Final[dict[str, int]] = {
     "batch": 2,
     "rolled_back": 6,
     "old_new": 3,
+    "cancelled": 8,
+    "expiring": 6,
+    "rate_limited": 2,
+    "debounced": 8,
     "events": 8,
     "schedules": 4,
     "streams": 0,  # by producers of their own
 }
+DEBOUNCE_KEYS: Final = 2  # few, so that calls are merged and producers contend for a key
+START_PATIENCE: Final = 0.6  # seconds that a producer waits for the start of a job that it will cancel
 AGAIN: Final = 0.15  # of the events are published once more
 
 
 class Undone(Exception):
     """The caller's transaction is rolled back."""
+
+
+def _execute(statement: str, values: Any) -> int:
+    """Run a statement and return its row count."""
+    with connection.cursor() as cursor:
+        cursor.execute(statement, values)
+        return cursor.rowcount
 
 
 class Producer(Sender):
@@ -144,6 +158,77 @@ class Producer(Sender):
                 self._send("batch", tasks.in_batch, self._seconds(), batch=batch.id)
             if self.random.random() < 0.3:
                 self._send("batch_dies", tasks.in_batch_dies, self._seconds(), batch=batch.id)
+
+    def send_cancelled(self) -> None:
+        """Enqueue one to three jobs, and cancel each at once, a moment later or after its start."""
+        shape = self.random.choice(("plain", "async", "forced", "limited", "unique", "delayed", "batch"))
+        if shape == "batch":
+            with Batch(f"of {self.name}", **batches.CALLBACKS) as batch:
+                self._send("batch", tasks.in_batch, self._seconds(), batch=batch.id)
+                ids = [self._send_to_cancel(each, batch.id) for each in ("plain", "limited")]
+        else:
+            ids = [self._send_to_cancel(shape) for _ in range(3 if shape == "limited" else 1)]
+        if shape != "delayed" and self.random.random() < 0.6:
+            self._wait_for_start(ids[0])
+        self.random.shuffle(ids)
+        for id in ids:
+            self.stopping.wait(self.random.choice((0.0, self._seconds(0.0, 0.1))))
+            with transaction.atomic():
+                _execute(CANCELLED, [id, cancel(id, force=shape == "forced")])
+
+    def _send_to_cancel(self, shape: str, batch: int | None = None) -> int:
+        # A short run races with its cancellation. A long one outlasts the time that its worker has to learn of it.
+        seconds = self.random.choice((self._seconds(0.0, 0.1), 3.0))
+        only = self._only("cancelled") if shape == "unique" else None
+        task, *keys = {
+            "plain": (control_tasks.cooperative,),
+            "async": (control_tasks.cancelled_async,),
+            "forced": (control_tasks.forced, self._limit("forced")),
+            "limited": (control_tasks.cooperative_limited, f"limit-cancelled-{self.random.randrange(2)}"),
+            "unique": (control_tasks.cooperative_unique, only),
+            "delayed": (control_tasks.cooperative.using(run_after=timedelta(seconds=self._seconds(0.0, 0.2))),),
+        }[shape]
+        return self._send("cancelled", task.using(priority=7), *keys, seconds, key=only, batch=batch)
+
+    def _wait_for_start(self, id: int) -> None:
+        deadline = time.monotonic() + START_PATIENCE
+        while time.monotonic() < deadline and not _execute(HAS_STARTED, [id]):
+            time.sleep(0.05)
+
+    def send_expiring(self) -> None:
+        """Enqueue jobs whose deadlines are so close that some run and some expire."""
+        if self.random.random() < 0.2:
+            with Batch(f"of {self.name}", **batches.CALLBACKS) as batch:
+                self._send_expiring(control_tasks.expiring, batch=batch.id)
+        elif self.random.random() < 0.5:
+            self._send_expiring(control_tasks.expiring)
+        else:
+            for _ in range(3):
+                self._send_expiring(control_tasks.expiring_limited, "limit-expiring")
+
+    def _send_expiring(self, task: Any, *keys: str, batch: int | None = None) -> None:
+        expires = timedelta(seconds=self.random.choice((0.02, 0.1, 0.3, 1.0, 5.0)))
+        delay = self.random.choice((None, timedelta(seconds=0.5)))
+        with transaction.atomic():
+            job = task.using(expires=expires, run_after=delay)
+            id = self._send("expiring", job, *keys, self._seconds(0.0, 0.3), batch=batch)
+            _execute(DEADLINE, {"id": id, "after": expires + (delay or timedelta())})
+
+    def send_rate_limited(self) -> None:
+        """Enqueue several jobs at once, so that most of them must wait for a token."""
+        kind, *keys = self.random.choice((("rate_even",), ("rate_burst", "limit-rate")))
+        with transaction.atomic():
+            for _ in range(self.random.randint(2, 8)):
+                self._send(kind, getattr(control_tasks, kind), *keys, self._seconds())
+
+    def send_debounced(self) -> None:
+        """Call the debounced task, keep its job locked for a moment, and sometimes roll the call back."""
+        key, argument = f"debounce-{self.random.randrange(DEBOUNCE_KEYS)}", f"{self.random.getrandbits(64):x}"
+        with transaction.atomic():
+            id = self._send("debounced", control_tasks.debounced, key, argument, self._seconds(0.0, 0.5))
+            _execute(CALLED, [id, key, argument])
+            self.stopping.wait(self._seconds())
+            transaction.set_rollback(self.random.random() < 0.15)
 
     def send_events(self) -> None:
         """Publish some, of which some were published before."""

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from tools.storm import batches, books
@@ -17,6 +18,7 @@ LEFT: Final = {
     "delayed": "SELECT id, task FROM pgbus_delayed",
     "parked": "SELECT id, task || ', waits for ' || key FROM pgbus_blocked_executions",
 }
+OUTCOME: Final = "CASE WHEN note = 'expired' THEN 'expired' ELSE outcome END"
 HELD: Final = {
     "slot": "SELECT message_id, key FROM pgbus_semaphore_slots",
     "key": "SELECT message_id, key FROM pgbus_uniqueness_keys",
@@ -42,6 +44,8 @@ class Run(NamedTuple):
     ended: datetime | None
     outcome: str | None
     delivery: int | None = None
+    lag: float | None = None  # the most seconds between the task's first line and `began`, if the task measured it
+    argument: str | None = None
 
 
 class Move(NamedTuple):
@@ -80,6 +84,31 @@ class Ending(NamedTuple):
     task: str
 
 
+class Cancel(NamedTuple):
+    """A committed call of `cancel()`, and what it returned."""
+
+    id: int
+    accepted: bool
+    at: datetime
+
+
+class Deadline(NamedTuple):
+    """The range in which a job's deadline lies, from the times before and after its enqueue."""
+
+    earliest: datetime
+    latest: datetime
+
+
+class Call(NamedTuple):
+    """A committed call of the debounced task, made between `since` and `at`, and the job that it was merged into."""
+
+    id: int
+    key: str
+    argument: str
+    since: datetime
+    at: datetime
+
+
 @dataclass(slots=True, kw_only=True)
 class Records:
     """Everything that was seen."""
@@ -99,6 +128,15 @@ class Records:
     pauses: list[tuple[str, datetime, datetime]] = field(default_factory=list)  # of a queue, from when until when
     full: int = 0  # limits that were reached
     of_batches: int = 0
+    cancels: list[Cancel] = field(default_factory=list)  # oldest first
+    deadlines: dict[int, Deadline] = field(default_factory=dict)
+    calls: list[Call] = field(default_factory=list)  # oldest first
+    unreleased: list[str] = field(default_factory=list)
+    failed_in_batch: dict[int, int] = field(default_factory=dict)  # as each batch counted it
+
+    def cancelled(self) -> dict[int, datetime]:
+        """Return the time of each job's first accepted cancellation."""
+        return {cancel.id: cancel.at for cancel in reversed(self.cancels) if cancel.accepted}
 
     def runs_of(self) -> dict[int, list[Run]]:
         """Return the runs of each job in the order of their deliveries."""
@@ -124,6 +162,7 @@ class Records:
 
     def seen(self) -> dict[str, Any]:
         """Return figures that say whether anything was tried."""
+        steps = [step for moves in self.moves.values() for step in pairwise(moves)]
         return {
             "moves": sum(map(len, self.moves.values())),
             "lapsed leases": sum(move.lapsed for moves in self.moves.values() for move in moves),
@@ -131,6 +170,13 @@ class Records:
             "limits that were reached": self.full,
             "batches": self.of_batches,
             "rolled back": len(self.undone),
+            "cancelled while waiting": sum(
+                after.reason == "discarded" and not before.leased for before, after in steps
+            ),
+            "cancelled while running": sum(run.outcome == "cancelled" for run in self.runs),
+            "expired": sum(after.reason == "expired" for _, after in steps),
+            "waits for a rate limit": sum(before.reason == "rate" for before, _ in steps),
+            "merged calls": len(self.calls) - len({call.id for call in self.calls}),
         }
 
 
@@ -145,10 +191,12 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
     sent = {id: Sent(*rest) for id, *rest in execute("SELECT id, kind, key, batch_id FROM chaos_sent")}
     runs = [
         under_its_delivery(Run(*row), moves[row[0]])
-        for row in execute("SELECT id, kind, worker, pid, began, ended, outcome FROM storm_runs ORDER BY began")
+        for row in execute(
+            "SELECT id, kind, worker, pid, began, ended, outcome, NULL, lag, argument FROM storm_runs ORDER BY began"
+        )
     ]
     endings: dict[int, list[Ending]] = defaultdict(list)
-    for place, how, table in (("archive", "outcome", "pgbus_archive"), ("dead", "reason", "pgbus_dead_letters")):
+    for place, how, table in (("archive", OUTCOME, "pgbus_archive"), ("dead", "reason", "pgbus_dead_letters")):
         for id, *rest in execute(f"SELECT id, {how}, attempts, delivery, task FROM {table}"):
             endings[id].append(Ending(place, *rest))
     seen = books.read(execute)
@@ -174,6 +222,11 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         pauses=pauses(execute("SELECT queue, paused, at FROM chaos_pauses ORDER BY at")),
         full=seen.full(),
         of_batches=len(members),
+        cancels=[Cancel(*row) for row in execute("SELECT id, accepted, at FROM chaos_cancels ORDER BY at")],
+        deadlines={id: Deadline(*rest) for id, *rest in execute("SELECT id, earliest, latest FROM chaos_deadlines")},
+        calls=[Call(*row) for row in execute("SELECT id, key, argument, since, at FROM chaos_calls ORDER BY call")],
+        unreleased=[f"#{id} still held {key}" for id, key in execute("SELECT id, key FROM chaos_unreleased")],
+        failed_in_batch=dict(execute("SELECT id, failed FROM pgbus_batches")),
     )
 
 

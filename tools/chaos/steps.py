@@ -39,6 +39,7 @@ def deliveries(records: Records) -> Iterator[str]:
 
 def attempts(records: Records) -> Iterator[str]:
     """Yield each step at which attempts were counted that were none, or forgotten."""
+    outcomes = {(run.id, run.delivery): run.outcome for run in records.runs}
     for before, after in _steps(records):
         counted = after.attempts - before.attempts
         if after.leased:
@@ -49,6 +50,11 @@ def attempts(records: Records) -> Iterator[str]:
             allowed = {0, -1}
         elif after.place == "parked" or after.reason in {"snoozed", "owned", "skipped"}:
             allowed = {-1}
+        elif after.reason == "expired":
+            allowed = {0} if outcomes.get((before.id, before.delivery)) == "failed" else {-1}
+        elif after.reason == "discarded":
+            # A cancelled job gets its attempt back if it was about to be parked or snoozed.
+            allowed = {0, -1} if outcomes.get((before.id, before.delivery), "snoozed") == "snoozed" else {0}
         elif after.place == "dead":
             allowed = {0, -1}  # the check comes first: it was claimed, and not run
         else:

@@ -10,7 +10,8 @@ CREATE: Final = (
     tables.CREATE
     + """
     ALTER TABLE storm_runs
-        ADD COLUMN token uuid UNIQUE, ADD COLUMN kind text, ADD COLUMN attempt int, ADD COLUMN outcome text;
+        ADD COLUMN token uuid UNIQUE, ADD COLUMN kind text, ADD COLUMN attempt int, ADD COLUMN outcome text,
+        ADD COLUMN lag float8, ADD COLUMN argument text;
     CREATE TABLE chaos_sent (
         id bigint NOT NULL,
         kind text NOT NULL,
@@ -61,9 +62,11 @@ CREATE: Final = (
     END $$;
     CREATE FUNCTION chaos_note_elsewhere() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN
-        INSERT INTO chaos_moves (id, place, delivery, attempts, worker, queue, reason)
+        INSERT INTO chaos_moves (id, place, delivery, attempts, worker, queue, reason, lapsed)
         SELECT NEW.id, TG_ARGV[0], NEW.delivery, NEW.attempts, (to_jsonb(NEW)->>'worker')::uuid, NEW.queue,
-               coalesce(to_jsonb(NEW)->>'reason', to_jsonb(NEW)->>'outcome', to_jsonb(NEW)->>'waits_for');
+               CASE WHEN to_jsonb(NEW)->>'note' = 'expired' THEN 'expired'
+                    ELSE coalesce(to_jsonb(NEW)->>'reason', to_jsonb(NEW)->>'outcome', to_jsonb(NEW)->>'waits_for') END,
+               EXISTS (SELECT 1 FROM chaos_lapsed_cancels WHERE id = NEW.id);
         RETURN NULL;
     END $$;
     CREATE TRIGGER chaos_entered AFTER INSERT ON pgbus_messages FOR EACH ROW EXECUTE FUNCTION chaos_note_line();
@@ -79,6 +82,40 @@ CREATE: Final = (
         FOR EACH ROW EXECUTE FUNCTION chaos_note_elsewhere('archive');
     CREATE TRIGGER chaos_dead AFTER INSERT ON pgbus_dead_letters
         FOR EACH ROW EXECUTE FUNCTION chaos_note_elsewhere('dead');
+
+    CREATE TABLE chaos_cancels (id bigint NOT NULL, accepted boolean NOT NULL, at timestamptz DEFAULT clock_timestamp());
+    CREATE TABLE chaos_deadlines (id bigint PRIMARY KEY, earliest timestamptz NOT NULL, latest timestamptz NOT NULL);
+    CREATE TABLE chaos_calls (
+        call bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+        id bigint NOT NULL,
+        key text NOT NULL,
+        argument text NOT NULL,
+        since timestamptz NOT NULL DEFAULT now(),
+        at timestamptz NOT NULL DEFAULT clock_timestamp()
+    );
+    -- A cancelled job whose lease expired is archived instead of requeued. Its run is no longer active from then on.
+    CREATE TABLE chaos_lapsed_cancels (id bigint PRIMARY KEY);
+    CREATE FUNCTION chaos_note_lapsed_cancel() RETURNS trigger LANGUAGE plpgsql AS $$
+    BEGIN
+        INSERT INTO chaos_lapsed_cancels (id) VALUES (OLD.id) ON CONFLICT DO NOTHING;
+        INSERT INTO storm_deliveries (id, delivery) VALUES (OLD.id, OLD.delivery + 1);
+        RETURN OLD;
+    END $$;
+    CREATE TRIGGER chaos_lapsed_cancel BEFORE DELETE ON pgbus_messages FOR EACH ROW
+        WHEN (OLD.discard_requested AND OLD.leased_until < clock_timestamp())
+        EXECUTE FUNCTION chaos_note_lapsed_cancel();
+    -- Runs at the commit, because a sweep would remove a forgotten slot or key before the test ends.
+    CREATE TABLE chaos_unreleased (id bigint NOT NULL, key text NOT NULL);
+    CREATE FUNCTION chaos_note_unreleased() RETURNS trigger LANGUAGE plpgsql AS $$
+    BEGIN
+        INSERT INTO chaos_unreleased (id, key)
+        SELECT message_id, key FROM pgbus_semaphore_slots WHERE message_id = NEW.id
+        UNION ALL
+        SELECT message_id, key FROM pgbus_uniqueness_keys WHERE message_id = NEW.id;
+        RETURN NULL;
+    END $$;
+    CREATE CONSTRAINT TRIGGER chaos_discarded AFTER INSERT ON pgbus_archive DEFERRABLE INITIALLY DEFERRED
+        FOR EACH ROW WHEN (NEW.outcome = 'discarded') EXECUTE FUNCTION chaos_note_unreleased();
 """
 )
 INDEXES: Final = """
@@ -99,5 +136,22 @@ SENT: Final = """
     INSERT INTO chaos_sent (id, kind, key, batch_id)
     SELECT sent.id, %s::text, %s::text, %s::bigint FROM unnest(%s::bigint[]) AS sent (id)
     ON CONFLICT (id) DO NOTHING
+"""
+LAG: Final = "UPDATE storm_runs SET lag = %s::float8, argument = %s::text WHERE token = %s::uuid"
+HAS_STARTED: Final = "SELECT 1 FROM storm_runs WHERE id = %s::bigint LIMIT 1"
+# These three follow the call to pgbus in its transaction, so the job's row is still locked when the time is taken.
+CANCELLED: Final = "INSERT INTO chaos_cancels (id, accepted) VALUES (%s::bigint, %s::boolean)"
+CALLED: Final = "INSERT INTO chaos_calls (id, key, argument) VALUES (%s::bigint, %s::text, %s::text)"
+DEADLINE: Final = """
+    INSERT INTO chaos_deadlines (id, earliest, latest)
+    VALUES (%(id)s::bigint, now() + %(after)s::interval, clock_timestamp() + %(after)s::interval)
+"""
+# A cancelled job is not requeued when its process dies, so no delivery number ends a run that never recorded its end.
+END_CANCELLED_RUNS: Final = """
+    INSERT INTO storm_deliveries (id, delivery, at)
+    SELECT move.id, move.delivery + 1, move.at
+    FROM chaos_moves AS move
+    WHERE move.reason = 'discarded'
+      AND EXISTS (SELECT 1 FROM storm_runs AS run WHERE run.id = move.id AND run.ended IS NULL)
 """
 LAST_MOVE: Final = "SELECT max(move) FROM chaos_moves"

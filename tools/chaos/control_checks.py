@@ -1,0 +1,188 @@
+"""
+The checks for cancelled, expiring, rate-limited and debounced jobs. Each yields one sentence per violation.
+
+All times come from the database's clock.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from tools.chaos.causes import FREEZES, KILLS, LOSSES, STOPS, Causes
+from tools.chaos.records import Call, Move, Records, Run
+from tools.chaos.steps import DEAF, HEARD
+
+
+class Rate(NamedTuple):
+    """A rate limit with the period `PER`."""
+
+    to: int
+    burst: int
+
+
+PER: Final = timedelta(seconds=2)
+RATES: Final = {"rate_even": Rate(to=5, burst=1), "rate_burst": Rate(to=5, burst=3)}  # by kind
+WAIT: Final = timedelta(seconds=1)  # of the debounced task
+AT_MOST: Final = timedelta(seconds=2)
+RETRY_DELAY: Final = timedelta(seconds=0.2)  # also of a snooze
+# The time allowed from the worker's last check of a token or deadline to the task's first line, on a busy machine.
+CALL_LAG: Final = timedelta(seconds=0.25)
+
+
+def cancel_ignored(records: Records) -> Iterator[str]:
+    """Yield each job that was claimed or retried after its cancellation, or started although it was waiting then."""
+    causes, runs = Causes(records.faults), records.runs_of()
+    for id, at in records.cancelled().items():
+        moves = records.moves.get(id, [])
+        for move in moves:
+            if move.at > at and move.place != "archive":
+                yield f"#{id} was cancelled at {at}, but was {'claimed' if move.leased else move.place} at {move.at}"
+        before = [move for move in moves if move.at <= at and move.place != "archive"]
+        if not before or before[-1].leased:
+            continue
+        for run in runs.get(id, []):
+            # A frozen process can still start a job that was taken from it before the cancellation.
+            claim = _claim(records, run)
+            stale = claim is not None and claim.at < at and causes.any(FREEZES | {"restart"}, run.pid, claim.at, at)
+            if run.began > at and not stale:
+                yield f"#{id} was cancelled at {at} while it waited, but started at {run.began}"
+
+
+def cancel_late(records: Records) -> Iterator[str]:
+    """Yield each run that continued for too long after its cancellation, although its process could have learned of it."""
+    causes, cancelled = Causes(records.faults), records.cancelled()
+    for run in records.runs:
+        if (at := cancelled.get(run.id)) is None or run.ended is None:
+            continue
+        if run.ended > max(at, run.began) + HEARD and not causes.any(DEAF | LOSSES, run.pid, run.began, run.ended):
+            yield f"#{run.id} was cancelled at {at}, but ran until {run.ended}; {causes.told(run.pid, at, run.ended)}"
+
+
+def cancel_outcomes(records: Records) -> Iterator[str]:
+    """Yield each refused cancellation of a live job, and each run that saw a cancellation that did not take effect."""
+    for cancel in records.cancels:
+        moves = records.moves.get(cancel.id, [])
+        if not cancel.accepted and not any(m.place in {"archive", "dead"} and m.at <= cancel.at for m in moves):
+            yield f"#{cancel.id} had not ended at {cancel.at}, but cancel() returned False"
+    for run in records.runs:
+        endings = [ending.how for ending in records.endings.get(run.id, [])]
+        if run.outcome == "cancelled" and endings != ["discarded"]:
+            yield f"#{run.id} saw its cancellation at {run.ended}, but ended as {endings}"
+
+
+def unreleased(records: Records) -> Iterator[str]:
+    """Yield each slot or key that outlived the transaction that archived its cancelled or expired job."""
+    yield from records.unreleased
+
+
+def batch_failures(records: Records) -> Iterator[str]:
+    """Yield each batch whose failure count differs from its number of dead, cancelled and expired jobs."""
+    failed = Counter(
+        sent.batch
+        for id, sent in records.sent.items()
+        if any(ending.how != "succeeded" for ending in records.endings.get(id, []))
+    )
+    for batch, counted in records.failed_in_batch.items():
+        if counted != failed[batch]:
+            yield f"batch {batch} counts {counted} failed jobs, expected {failed[batch]}"
+
+
+def started_late(records: Records) -> Iterator[str]:
+    """Yield each run that started after its job's deadline."""
+    causes = Causes(records.faults)
+    for run in records.runs:
+        if (deadline := records.deadlines.get(run.id)) and _earliest_start(records, run, causes) > deadline.latest:
+            yield f"#{run.id} had the deadline {deadline.latest}, but started at {run.began} (lag {run.lag})"
+
+
+def expired_early(records: Records) -> Iterator[str]:
+    """Yield each job that expired before its deadline, unless its retry or snooze would have been due after it."""
+    ran = {(run.id, run.delivery): run for run in records.runs}
+    for id, deadline in records.deadlines.items():
+        for move in records.moves.get(id, []):
+            if move.reason != "expired":
+                continue
+            run = ran.get((id, move.delivery))
+            if run is not None and run.outcome not in {"failed", "snoozed"}:
+                yield f"#{id} expired at {move.at}, although its run had started and neither failed nor snoozed"
+            elif move.at + (RETRY_DELAY if run else timedelta()) < deadline.earliest:
+                yield f"#{id} had the deadline {deadline.earliest}, but expired at {move.at}"
+
+
+def over_the_rate(records: Records) -> Iterator[str]:
+    """Yield each period that contains too many starts, wherever each start lay within its possible range."""
+    causes = Causes(records.faults)
+    for kind, rate in RATES.items():
+        starts = sorted((_earliest_start(records, r, causes), r.began, r.id) for r in records.runs if r.kind == kind)
+        allowed = rate.to + rate.burst - 1
+        for index, (since, _, _) in enumerate(starts):
+            inside = [id for _, began, id in starts[index:] if began < since + PER]
+            if len(inside) > allowed:
+                yield f"{kind}: {len(inside)} starts in the period from {since}, allowed {allowed}: {inside}"
+
+
+def rate_attempts(records: Records) -> Iterator[str]:
+    """Yield each claim of a rate-limited job that cost an attempt without a run, unless its process was lost."""
+    causes = Causes(records.faults, records.runs)
+    ran = {(run.id, run.delivery) for run in records.runs}
+    pids = {run.worker: run.pid for run in records.runs}
+    for id, sent in records.sent.items():
+        if sent.kind not in RATES:
+            continue
+        for claim, after in pairwise(records.moves.get(id, [])):
+            if not claim.leased or (id, claim.delivery) in ran or after.attempts < claim.attempts or after.lapsed:
+                continue
+            pid = pids.get(claim.worker)  # None if the process died before it recorded any run
+            if after.place != "line" or (pid is not None and not causes.any(KILLS | STOPS, pid, claim.at, after.at)):
+                yield f"#{id}: delivery {claim.delivery} did not run, but counts as attempt {after.attempts}"
+
+
+def debounce_lost(records: Records) -> Iterator[str]:
+    """
+    Yield each debounced job that did not run with the arguments of its last committed call, after that call.
+
+    Every call belongs to a job, so this includes the last call of each key.
+    """
+    runs = records.runs_of()
+    for id, calls in _calls_by_job(records).items():
+        last = calls[-1]
+        if len(keys := {call.key for call in calls}) > 1:
+            yield f"#{id} merged calls with different keys: {sorted(keys)}"
+        if not any(run.outcome == "succeeded" and run.argument == last.argument for run in runs.get(id, [])):
+            yield f"{last.key}: no run of #{id} succeeded with {last.argument}, the argument of its last call"
+        for run in runs.get(id, []):
+            if run.began < last.at or run.argument not in {last.argument, None}:
+                yield f"#{id} ran with {run.argument} at {run.began}, but was called with {last.argument} at {last.at}"
+
+
+def debounce_early(records: Records) -> Iterator[str]:
+    """Yield each debounced job that left the delayed table before `wait` or `at_most` had passed."""
+    for id, calls in _calls_by_job(records).items():
+        due = min(calls[-1].since + WAIT, calls[0].since + AT_MOST)
+        ready = next((move.at for move in records.moves.get(id, []) if move.place == "line"), None)
+        if ready is not None and ready < due:
+            yield f"#{id} was due at {due} or later, but was ready at {ready}"
+
+
+def _calls_by_job(records: Records) -> dict[int, list[Call]]:
+    calls = defaultdict(list)
+    for call in records.calls:
+        calls[call.id].append(call)
+    return calls
+
+
+def _claim(records: Records, run: Run) -> Move | None:
+    return next((move for move in records.moves.get(run.id, []) if move.leased and move.delivery == run.delivery), None)
+
+
+def _earliest_start(records: Records, run: Run, causes: Causes) -> datetime:
+    """Return the earliest time at which the worker can have decided to start the run. The latest is `run.began`."""
+    claim = _claim(records, run)
+    claimed = run.began if claim is None else claim.at
+    if run.lag is None or causes.any(FREEZES, run.pid, claimed, run.began):
+        return claimed
+    return max(claimed, run.began - timedelta(seconds=run.lag) - CALL_LAG)
