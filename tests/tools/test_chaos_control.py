@@ -1,0 +1,171 @@
+"""Each chaos check of job control fails on records of its violation, and passes on the nearest correct records."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tools.test_chaos_checks import at, claims, ends, enters, fault, records, red, returns, run
+from tools.chaos.records import Call, Cancel, Deadline, Ending, Records, Sent
+
+
+def job(kind, moves, runs=(), **more):
+    """Return the records of one job, whose ending is its last move."""
+    last = moves[-1]
+    ending = Ending(last.place, last.reason, last.attempts, last.delivery, "t")
+    return records(kind, moves={1: moves}, runs=list(runs), endings={1: [ending]}, **more)
+
+
+def cancelled(moment, moves, runs=(), accepted=True, **more):
+    return job("cancelled", moves, runs, cancels=[Cancel(1, accepted, at(moment))], **more)
+
+
+def discarded(moment, delivery=1, attempts=1):
+    return ends(moment, delivery, attempts, reason="discarded")
+
+
+def test_a_job_cancelled_while_waiting_is_never_claimed():
+    assert red(cancelled(0.5, [enters(), discarded(0.4, 0, 0)])) == set()
+    assert red(cancelled(0.5, [enters(), claims(1), discarded(2)])) == {"cancel-ignored"}
+
+
+def test_only_a_frozen_process_starts_a_job_that_was_requeued_and_cancelled():
+    moves, late = [enters(), claims(1), returns(7), discarded(8, 2)], [run(9, 9.1)]
+    assert red(cancelled(8, moves, late)) == {"cancel-ignored"}
+    assert red(cancelled(8, moves, late, faults=[fault("delay", 1, 9)])) == {"cancel-ignored"}
+    assert red(cancelled(8, moves, late, faults=[fault("stop_child", 1, 9)])) == set()
+
+
+@pytest.mark.parametrize("again", [enters(3, "delayed", 1, 1, "retry"), returns(3)], ids=["retried", "requeued"])
+def test_a_cancelled_job_is_not_retried(again):
+    moves, runs = [enters(), claims(1), again, discarded(4, again.delivery)], [run(2, 2.9, "failed")]
+    assert red(cancelled(4, moves, runs)) == set()
+    assert red(cancelled(2.5, moves, runs, faults=[fault("kill_child", 2, 3)])) == {"cancel-ignored"}
+
+
+def test_a_run_learns_of_its_cancellation_soon():
+    moves, slow = [enters(), claims(1), discarded(6)], [run(2, 5, "cancelled")]
+    assert red(cancelled(2.5, moves, [run(2, 3, "cancelled")])) == set()
+    assert red(cancelled(2.5, moves, slow)) == {"cancel-late"}
+    assert red(cancelled(2.5, moves, slow, faults=[fault("end_listen_session", 2, 3)])) == {"cancel-late"}
+    assert red(cancelled(2.5, moves, slow, faults=[fault("stall", 2, 5)])) == set()
+
+
+def test_a_run_succeeds_only_if_it_did_not_see_its_cancellation():
+    moves = [enters(), claims(1), ends(4)]
+    assert red(cancelled(2.9, moves, [run()])) == set()
+    assert red(cancelled(2.9, moves, [run(outcome="cancelled")])) == {"cancel-outcomes", "unearned"}
+
+
+def test_a_cancellation_is_refused_only_after_the_end():
+    moves = [enters(), claims(1), ends(4)]
+    assert red(cancelled(5, moves, [run()], accepted=False)) == set()
+    assert red(cancelled(2.5, moves, [run()], accepted=False)) == {"cancel-outcomes"}
+
+
+@pytest.mark.parametrize("kind", ["cancelled", "expiring"])
+@pytest.mark.parametrize("how", ["discarded", "expired"])
+def test_the_kind_alone_excuses_no_ending(kind, how):
+    assert red(job(kind, [enters(), ends(1, 0, 0, reason=how)])) == {"endings"}
+
+
+def test_a_cancelled_run_keeps_its_attempt():
+    moves = [enters(), claims(1), discarded(4, attempts=0)]
+    assert red(cancelled(2.5, moves)) == set()
+    assert red(cancelled(2.5, moves, [run(outcome="cancelled")])) == {"attempts"}
+
+
+def test_a_cancelled_job_releases_its_slot_and_counts_as_failed_in_its_batch():
+    moves, member = [enters(), discarded(1, 0, 0)], {1: Sent("cancelled", batch=5)}
+    assert red(cancelled(1, moves, unreleased=["#1 still held limit"])) == {"unreleased"}
+    assert red(cancelled(1, moves, sent=member, failed_in_batch={5: 1})) == set()
+    assert red(cancelled(1, moves, sent=member, failed_in_batch={5: 0})) == {"batch-failures"}
+
+
+def expiring(deadline, moves, runs=(), **more):
+    return job("expiring", moves, runs, deadlines={1: Deadline(at(deadline), at(deadline + 0.01))}, **more)
+
+
+@pytest.mark.parametrize(
+    ("deadline", "lag", "faults", "wrong"),
+    [
+        (2.0, 0.0, [], set()),
+        (1.5, 0.0, [], {"started-late"}),
+        (1.5, 0.5, [], set()),
+        (1.5, 0.0, [fault("stop_child", 1, 2)], set()),
+        (1.5, 0.0, [fault("stop_child", 1, 2, pid=9), fault("skew", 1, 2)], {"started-late"}),
+        (0.5, 5.0, [fault("stop_child", 1, 2)], {"started-late"}),  # Nothing excuses a claim after the deadline.
+    ],
+)
+def test_no_run_starts_after_the_deadline(deadline, lag, faults, wrong):
+    assert red(expiring(deadline, [enters(), claims(1), ends(4)], [run()._replace(lag=lag)], faults=faults)) == wrong
+
+
+@pytest.mark.parametrize(
+    ("deadline", "outcome", "attempts", "wrong"),
+    [
+        (3.9, None, 0, set()),
+        (4.1, None, 0, {"expired-early"}),
+        (4.1, "failed", 1, set()),
+        (4.1, "snoozed", 0, set()),
+        (4.3, "failed", 1, {"expired-early"}),
+        (2.5, "succeeded", 0, {"expired-early"}),
+        (3.9, None, 1, {"attempts"}),
+        (3.9, "snoozed", 1, {"attempts"}),
+    ],
+)
+def test_no_job_expires_before_the_deadline(deadline, outcome, attempts, wrong):
+    moves = [enters(), claims(1), ends(4, attempts=attempts, reason="expired")]
+    assert red(expiring(deadline, moves, [run(outcome=outcome)] if outcome else [])) == wrong
+
+
+def starts(kind, moments, lag=0.0, **more):
+    """Return the records of runs that were all claimed at 0 and recorded their start at these moments."""
+    runs = [run(moment, moment, kind=kind)._replace(id=id, lag=lag) for id, moment in enumerate(moments, 1)]
+    return Records(runs=runs, moves={one.id: [claims(0)._replace(id=one.id)] for one in runs}, **more)
+
+
+def test_starts_keep_to_the_rate():
+    too_fast = [5 + 0.3 * n for n in range(6)]
+    assert red(starts("rate_even", [5 + 0.4 * n for n in range(20)])) == set()
+    assert red(starts("rate_even", too_fast)) == {"over-the-rate"}
+    assert red(starts("rate_even", too_fast, lag=0.5)) == set()
+    assert red(starts("rate_even", too_fast, faults=[fault("stop_child", 1, 5)])) == set()
+    assert red(starts("rate_even", too_fast, faults=[fault("restart", 1, 5), fault("stall", 1, 5)])) == {
+        "over-the-rate"
+    }
+
+
+def test_a_burst_adds_its_size_less_one():
+    assert red(starts("rate_burst", [5] * 7)) == set()
+    assert red(starts("rate_burst", [5] * 8)) == {"over-the-rate"}
+
+
+def test_waiting_for_a_token_costs_no_attempt():
+    def waited(attempts, **more):
+        moves = [enters(0, "parked", reason="rate"), enters(0.5), claims(1), returns(1.5, attempts=attempts)]
+        moves += [claims(1.8, 3, attempts + 1), ends(4, 3, attempts + 1)]
+        return job("rate_even", moves, [run(kind="rate_even", delivery=3)], **more)
+
+    assert red(waited(0)) == set()
+    assert red(waited(1)) == {"rate-attempts"}
+    assert red(waited(1, faults=[fault("kill_child", 1.2, 1.3)])) == set()
+
+
+def debounced(called, argument="last", ready=3.0, key="a"):
+    """Return the records of a job with a first call at 0 and a last call at `called`."""
+    calls = [Call(1, "a", "first", at(0), at(0)), Call(1, key, "last", at(called), at(called))]
+    moves = [enters(0, "delayed", reason="debounced"), enters(ready), claims(4), ends(7)]
+    return job("debounced", moves, [run(5, 6)._replace(argument=argument)], calls=calls)
+
+
+def test_the_last_call_runs_with_its_arguments():
+    assert red(debounced(0.5)) == set()
+    assert red(debounced(0.5, argument="first")) == {"debounce-lost"}
+    assert red(debounced(0.5, key="b")) == {"debounce-lost"}
+    assert red(debounced(5.5)) == {"debounce-lost"}  # The call was merged into a running job.
+
+
+def test_a_debounced_job_waits_after_its_last_call_but_not_past_at_most():
+    assert red(debounced(0.5, ready=1.4)) == {"debounce-early"}
+    assert red(debounced(0.5, ready=1.5)) == set()
+    assert red(debounced(1.9, ready=2.0)) == set()
