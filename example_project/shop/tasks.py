@@ -19,11 +19,13 @@ from typing import Any, Final
 
 from django.db import transaction
 
-from django_pgbus import ensures_uniqueness, limits_concurrency, task
+from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
 from shop import events, orders, payments, receipts, reports, rows, runs, streams
 from shop.models import Order
 
 MAX_GATEWAY_CALLS: Final = 4  # The gateway's limit on concurrent requests.
+GATEWAY_CALLS_PER_SECOND: Final = 200
+GATEWAY_BURST: Final = 50  # Calls that may start without a pause after an idle period.
 
 
 def backoff_unless_invalid(error: BaseException, result: Any) -> float | None:
@@ -74,6 +76,7 @@ def charge_customer(order_id: int, customer_id: int) -> dict[str, Any]:
     return {"order": order_id, "charged": str(charged)}
 
 
+@limits_rate(to=GATEWAY_CALLS_PER_SECOND, per=1, burst=GATEWAY_BURST)
 @limits_concurrency(to=MAX_GATEWAY_CALLS, key=lambda order_id: "gateway")
 @task(queue_name="gateway", max_attempts=10, backoff=short_backoff)
 def call_gateway(order_id: int) -> dict[str, Any]:
