@@ -55,7 +55,7 @@ def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
 
 @logs_signal(signals.task_discarded)
 def _task_discarded(*, delivery: Any, **kwargs: Any) -> None:
-    logger.info("%s was discarded.", job_label(delivery))
+    logger.info("%s was cancelled or discarded.", job_label(delivery))
 
 
 @logs_signal(signals.job_not_unique)

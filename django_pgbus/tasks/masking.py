@@ -11,9 +11,10 @@ import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
+from django_pgbus.tasks.enqueueing.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.missing import is_missing
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction.scrubbing import MASK as MASK
@@ -33,6 +34,12 @@ class MaskedTaskResult(AnyTaskResult):  # type: ignore[misc]  # frozen in Django
             f"<TaskResult {self.id} of {self.task.module_path}: {self.status.value}, "
             f"attempts={self.attempts}, args={args!r}, kwargs={kwargs!r}>"
         )
+
+    if not TYPE_CHECKING:  # With __getattr__ visible, type checkers would accept any attribute.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            hint = f" {RESULT_ATTRIBUTES[name]}" if name in RESULT_ATTRIBUTES else ""
+            raise AttributeError(f"A TaskResult has no attribute {name!r}.{hint}", name=name, obj=self)
 
 
 def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:

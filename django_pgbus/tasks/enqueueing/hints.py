@@ -57,6 +57,17 @@ METHODS: Final = {
     "update_state": "Call report_progress(done, total) in the task, and read it with get_progress(result).",
 }
 
+_STATUS: Final = "Call .refresh(), then read .status or .is_finished."
+RESULT_ATTRIBUTES: Final = {
+    "get": "Use wait_for_result(result, timeout=...).return_value.",
+    "info": "Use get_progress(result).",
+    "ready": _STATUS,
+    "result": "Use .return_value.",
+    "revoke": "Use cancel(result).",
+    "state": _STATUS,
+    "successful": _STATUS,
+}
+
 _KEYWORDS: Final = {
     "args": _ARGUMENTS,
     "countdown": _RUN_AFTER,
