@@ -141,6 +141,31 @@ MUTATIONS = (
         new="",
         tests=("tests/races/test_schedules.py",),
     ),
+    # Job control
+    Mutation(
+        "cancel-not-remembered",
+        old="job.cancel_seen = True return True",
+        new="return True",
+        tests=("tests/tasks/test_cancel.py",),
+    ),
+    Mutation(
+        "expired-job-runs",
+        old="expiry.expires_within(call, 0.0)",
+        new="False",
+        tests=("tests/tasks/test_job_options.py",),
+    ),
+    Mutation(
+        "rate-token-not-used-up",
+        old="state.next_at = rate.advance(state.next_at, now)",
+        new="pass",
+        tests=("tests/rates/test_rates.py",),
+    ),
+    Mutation(
+        "debounce-keeps-first-arguments",
+        old="excluded.payload::text,",
+        new="waiting.payload::text,",
+        tests=("tests/debouncing/test_calls.py",),
+    ),
     # Admin
     Mutation(
         "admin-action-without-permission",
