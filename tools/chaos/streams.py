@@ -51,6 +51,8 @@ class Streams:
 
     def open(self) -> int:
         """Return how much is to be done still."""
+        if not self.producers:
+            return 0  # OPEN_ENTRIES counts 1 for a stream that never had an entry.
         return int(patiently(stream_books.OPEN_ENTRIES.format(log=self.log))[0][0])
 
     def end_prepared(self) -> None:
