@@ -4,8 +4,8 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
-BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, batch, events,
-storm, budget or all.
+BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates, batch,
+events, storm, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.

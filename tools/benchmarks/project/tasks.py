@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from django_pgbus import ensures_uniqueness, limits_concurrency, task
+from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
 from tools.benchmarks import counters
 
 
@@ -27,6 +27,18 @@ def mark(number: int, **kwargs: Any) -> None:
 @limits_concurrency(to=4, key=lambda key, **kwargs: key)
 @task
 def limited(key: str, **kwargs: Any) -> None:
+    counters.hit()
+
+
+@limits_rate(to=200, per=1)
+@task
+def paced(number: int) -> None:
+    counters.stamp(number)
+
+
+@limits_rate(to=1, per=86400)
+@task
+def daily() -> None:
     counters.hit()
 
 
