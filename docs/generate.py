@@ -206,12 +206,14 @@ def declaring() -> str:
     """Return the options of `Unique` and `Limit`, from their fields and docstrings."""
     from django_pgbus.concurrency.policy import Limit
     from django_pgbus.debouncing.policy import Debounce
+    from django_pgbus.rates.policy import Rate
     from django_pgbus.uniqueness.policy import Unique
 
     parts = []
     for declared, decorator, option in (
         (Unique, "ensures_uniqueness", "unique"),
         (Limit, "limits_concurrency", "limit"),
+        (Rate, "limits_rate", "rate"),
         (Debounce, "debounce", "debounce"),
     ):
         first, _, more = inspect.cleandoc(declared.__doc__ or "").partition("\n\n")
@@ -677,6 +679,15 @@ COLUMNS = {
         "due_at": "When a worker should next try to fire the schedule.",
         "skips": "The most recent skipped slots.",
         "error": "The traceback, while the schedule cannot be fired.",
+    },
+    "pgbus_rate_limits": {
+        "name": "The original key, if `key` is a hash.",
+        "starts": "`to` of the limit that was last applied.",
+        "period": "`per` of that limit, in seconds.",
+        "burst": "`burst` of that limit.",
+        "next_at": "When the next token is due, ignoring `burst`.",
+        "wake_at": "When to release more waiting jobs. NULL if no job of an active queue waits.",
+        "released": "The ids of the jobs that were released to their queues and have not taken a token yet.",
     },
     "pgbus_semaphores": {
         "name": "The original key, if `key` is a hash.",

@@ -54,6 +54,7 @@ class ConcurrencyTotals:
 
     parked: Parked
     parked_for_keys: Parked
+    parked_for_rates: Parked
     slots: Count
     at_limit: Count
 
@@ -128,20 +129,21 @@ class SlotStats:
     leased_until: datetime | None
 
 
-def parked(limit: int = MAX_SCAN_ROWS) -> tuple[Parked, Parked]:
-    """Return the counts of jobs waiting for a slot and of jobs waiting for a uniqueness key, each capped at `limit`."""
+def parked(limit: int = MAX_SCAN_ROWS) -> tuple[Parked, Parked, Parked]:
+    """Return the counts of jobs waiting for a slot, a uniqueness key and a rate limit, each capped at `limit`."""
     rows = stats_sql.PARKED.rows(limit=limit, reach=MAX_SCAN_ROWS)
     found = {row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows}
-    return found["semaphore"], found["key"]
+    return found["semaphore"], found["key"], found["rate"]
 
 
 def totals() -> ConcurrencyTotals:
     """Return the totals over all concurrency keys."""
-    for_slots, for_keys = parked(MAX_COUNT)
+    for_slots, for_keys, for_rates = parked(MAX_COUNT)
     row = stats_sql.SLOTS.row(limit=MAX_COUNT)
     return ConcurrencyTotals(
         parked=for_slots,
         parked_for_keys=for_keys,
+        parked_for_rates=for_rates,
         slots=_count(row.held, MAX_COUNT),
         at_limit=Count(row.at_limit, row.held > MAX_COUNT),
     )

@@ -129,6 +129,9 @@ PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays park
 PARKED_UNTIL_DUE: Final = _(
     "The job is parked until it is due. It will then request the concurrency slot or uniqueness key that it needs."
 )
+PARKED_FOR_RATE: Final = _(
+    "The rate limit for this job's key has been reached. Parked jobs start in order of priority, oldest first."
+)
 PARKED_FOR_SLOT: Final = _(
     "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
     "priority, oldest first."
@@ -230,6 +233,8 @@ def describe_parked(job: ParkedJobRow, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
+    if job.waits_for == "rate":
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its rate limit"), reason=PARKED_FOR_RATE)
     if job.waits_for == "key":
         return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its key"), reason=PARKED_FOR_KEY)
     return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a slot"), reason=PARKED_FOR_SLOT)

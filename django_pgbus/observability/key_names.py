@@ -51,7 +51,12 @@ def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int,
     for id, path, carried in bound:
         if path in sensitive:
             secrets = _secrets(sensitive[path], payloads.get(id, ""))
-            masked = replace(carried, unique=_masked(carried.unique, secrets), limit=_masked(carried.limit, secrets))
+            masked = replace(
+                carried,
+                unique=_masked(carried.unique, secrets),
+                limit=_masked(carried.limit, secrets),
+                rate=_masked(carried.rate, secrets),
+            )
             if masked != carried:
                 changed[id] = masked.text()
     return changed
@@ -86,7 +91,12 @@ def names_of(ids: Collection[int]) -> dict[str, str]:
     jobs = _columns(ids, "id", "task", "constraints")
     texts = {id: text for id, _, text in jobs} | masked_constraints(jobs)
     carried = [constraints.readable(text) for text in texts.values()]
-    return {part.key: part.name for one in carried for part in (one.unique, one.limit) if part and MASK in part.name}
+    return {
+        part.key: part.name
+        for one in carried
+        for part in (one.unique, one.limit, one.rate)
+        if part and MASK in part.name
+    }
 
 
 def _columns(ids: Collection[int], *columns: str) -> list[Any]:

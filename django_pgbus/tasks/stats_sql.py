@@ -180,7 +180,7 @@ AT_KEYS = Statement(
     (
         SELECT 'parked' AS how, candidate.id
         FROM unnest(%(keys)s::text[]) AS wanted (key)
-        CROSS JOIN (VALUES ('semaphore'), ('key')) AS kind (waits_for)
+        CROSS JOIN (VALUES ('semaphore'), ('key'), ('rate')) AS kind (waits_for)
         CROSS JOIN LATERAL (
             SELECT blocked.id
             FROM pgbus_blocked_executions AS blocked

@@ -13,7 +13,7 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from django_pgbus import Batch
+from django_pgbus import Batch, limits_rate, task
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -21,6 +21,7 @@ from django_pgbus.models import (
     EventCount,
     Message,
     ProcessedEvent,
+    RateLimit,
     Semaphore,
     Slot,
     StreamLog,
@@ -29,8 +30,9 @@ from django_pgbus.models import (
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
+from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import constraints, lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.constrained import (
@@ -127,6 +129,7 @@ class World:
         expire_job_and_slot_leases(self.silent)
         expire_leases(self.over.id)
         enqueue(alone, "runs")
+        enqueue(paced, "ready")
 
     def _claim_events(self) -> None:
         """Copies of events that are claimed in each place, one whose claim is taken, and one nobody has claimed."""
@@ -197,6 +200,23 @@ def held(*deliveries: Any) -> list[lifecycle.HeldMessage]:
     return [lifecycle.HeldMessage(id=d.id, delivery=d.delivery, started=True) for d in deliveries]
 
 
+@limits_rate(to=1, per=3600, key=lambda key="paced": key)
+@task
+def paced(key: str = "paced") -> None: ...
+
+
+def waiting_for_a_rate() -> str:
+    """Park a job whose token and release are due, and return its rate key."""
+    RateLimit.objects.create(key="paced", wake_at=timezone.now() - timedelta(hours=1))
+    paced.enqueue()
+    return "paced"
+
+
+def replace_a_token(delivery: Any) -> None:
+    delivery.task, delivery.start = paced.module_path, StartWindow(0.0, 0.0, 0.0)
+    lifecycle.replace_token(delivery, constraints.bind(paced, [], {}).rate)
+
+
 def pairs(*deliveries: Any) -> list[tuple[int, int]]:
     return [(d.id, d.delivery) for d in deliveries]
 
@@ -210,6 +230,9 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "redrive": lambda w: lifecycle.redrive([w.dead.id, w.limited_dead]),
     "let_in": lambda w: (w.make_room(), lifecycle.let_in(["limit-gone"], ["runs"])),
     "let_in_after_commit": lambda w: lifecycle.let_in_after_commit(["limit-gone"]),
+    "release_keys": lambda w: lifecycle.release_keys([waiting_for_a_rate()], even_planned=True),
+    "release_due": lambda w: (waiting_for_a_rate(), lifecycle.release_due()),
+    "replace_token": lambda w: replace_a_token(w.running),
     "finish_batches": lambda w: lifecycle.finish_batches([w.ended]),
     "repair_batches": lambda w: lifecycle.repair_batches([w.deserted]),
     "pick_up": lambda w: lifecycle.pick_up(claim()),

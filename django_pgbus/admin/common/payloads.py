@@ -22,6 +22,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common.formatting import age, number, printable
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.rates.policy import Rate
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.constraints import Constraints
@@ -81,6 +82,21 @@ def limited_to(stored: str | None) -> SafeString | str:
         "without a heartbeat"
     )
     return _key_html(limit.name or limit.key, description % {"number": number(limit.to), "age": age(limit.duration)})
+
+
+def rate_limited_to(stored: str | None) -> SafeString | str:
+    """Describe the job's rate limit as HTML, or return "" if it has none."""
+    if (rate := _constraints(stored).rate) is None:
+        return ""
+    return _key_html(rate.name or rate.key, rate_in_words(rate.declared))
+
+
+def rate_in_words(rate: Rate) -> str:
+    """Return a rate limit as text, such as "100 per 1 min"."""
+    values = {"number": number(rate.to), "period": age(rate.seconds), "burst": number(rate.burst)}
+    if rate.burst > 1:
+        return gettext("%(number)s per %(period)s, in bursts of up to %(burst)s") % values
+    return gettext("%(number)s per %(period)s") % values
 
 
 def key_display_name(key: str, stored: str | None) -> str:

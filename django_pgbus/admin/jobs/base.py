@@ -221,8 +221,8 @@ class BaseJobAdmin(EventCopiesAdmin):
         if obj is not None and obj.batch_id is not None:
             (name, task), *others = found
             found = [(name, {**task, "fields": (*task["fields"], "member_of")}), *others]
-        bound = {} if obj is None else {"unique_by": payloads.unique_by, "limited_to": payloads.limited_to}
-        fields = tuple(name for name, describe in bound.items() if describe(obj.constraints))
+        bound = {"unique_by": payloads.unique_by, "limited_to": payloads.limited_to, "rate": payloads.rate_limited_to}
+        fields = tuple(name for name, describe in bound.items() if obj is not None and describe(obj.constraints))
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
 
     @admin.display(description=_("batch"))
@@ -239,6 +239,11 @@ class BaseJobAdmin(EventCopiesAdmin):
     def limited_to(self, obj: Any) -> SafeString | str:
         """Return the job's concurrency limit, as declared when the job was enqueued."""
         return payloads.limited_to(obj.constraints)
+
+    @admin.display(description=_("Rate limit"))
+    def rate(self, obj: Any) -> SafeString | str:
+        """Return the job's rate limit, as declared when the job was enqueued."""
+        return payloads.rate_limited_to(obj.constraints)
 
     @admin.display(description=_("arguments"))
     def arguments(self, obj: Any) -> SafeString:

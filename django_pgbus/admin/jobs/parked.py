@@ -30,13 +30,13 @@ PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")
 
 
 class WaitsForFilter(ChoiceFilter):
-    """Filter by whether a job waits for a slot or for a uniqueness key."""
+    """Filter by whether a job waits for a slot, a uniqueness key or a rate limit."""
 
     title = _("waits for")
     parameter_name = "waits_for"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
-        """Return the two things a job can wait for."""
+        """Return the things a job can wait for."""
         return [(value, capfirst(label)) for value, label in BlockedExecution.WaitsFor.choices]
 
 

@@ -1,4 +1,4 @@
-"""The locks page: uniqueness and concurrency keys, the jobs that hold or wait for them, and action buttons."""
+"""The locks page: uniqueness, concurrency and rate keys, the jobs that hold or wait for them, and action buttons."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.object_pages import ObjectActionAdmin
+from django_pgbus.admin.locks import rates
 from django_pgbus.admin.locks.actions import (
     DISCARD_LOCK,
     DISCARD_PARKED,
@@ -49,12 +50,12 @@ HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
 
 
 class LocksAdmin(ObjectActionAdmin):
-    """A single page for uniqueness keys and concurrency keys. Each section requires its own view permission."""
+    """A single page for uniqueness keys and limits. Each of the two requires its own view permission."""
 
     object_actions = LOCK_ACTIONS
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """Return whether the user may view at least one of the two sections."""
+        """Return whether the user may view at least one of the sections."""
         return self.has_all(request, VIEW_LIMITED) or self.has_all(request, VIEW_UNIQUE)
 
     @with_statement_timeout
@@ -69,6 +70,7 @@ class LocksAdmin(ObjectActionAdmin):
             "all_url": self.url("changelist"),
             "unique": self._unique(request, search) if self.has_all(request, VIEW_UNIQUE) else None,
             "limited": self._limited(request, search) if self.has_all(request, VIEW_LIMITED) else None,
+            "rates": self._rates(request, search) if self.has_all(request, VIEW_LIMITED) else None,
         }
         return self.page(request, "locks.html", {**context, **(extra_context or {})})
 
@@ -177,6 +179,9 @@ class LocksAdmin(ObjectActionAdmin):
             "release_url": self.action_url(RELEASE, **of_key) if release and key.slots else "",
             "discard_url": self.action_url(DISCARD_PARKED, **of_key) if discard and key.parked else "",
         }
+
+    def _rates(self, request: HttpRequest, search: str) -> dict[str, Any]:
+        return rates.section(search, lambda key: self._parked_url(request, "rate", key), MAX_KEY_CHARACTERS)
 
     def _parked_url(self, request: HttpRequest, waits_for: str, key: str) -> str:
         return self.link(request, BlockedExecution, waits_for=waits_for, key=key)

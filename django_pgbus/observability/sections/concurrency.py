@@ -29,6 +29,12 @@ FOR_KEYS_OLDEST: Final = Metric(
     "pgbus_uniqueness_blocked_oldest_age_seconds",
     "Longest wait of a job parked for a uniqueness key; 0 if there is none.",
 )
+FOR_RATES: Final = Metric(
+    "pgbus_rate_blocked_executions", "Jobs that are parked (waiting) because of a rate limit.", bounded=True
+)
+FOR_RATES_OLDEST: Final = Metric(
+    "pgbus_rate_blocked_oldest_age_seconds", "Longest wait of a job parked by a rate limit; 0 if there is none."
+)
 
 
 def read(readings: Readings) -> None:
@@ -40,11 +46,13 @@ def read(readings: Readings) -> None:
     readings.set(AT_LIMIT, totals.at_limit)
     readings.set(FOR_KEYS, totals.parked_for_keys.number)
     readings.set(FOR_KEYS_OLDEST, totals.parked_for_keys.oldest or 0.0)
+    readings.set(FOR_RATES, totals.parked_for_rates.number)
+    readings.set(FOR_RATES_OLDEST, totals.parked_for_rates.oldest or 0.0)
 
 
 SECTION: Final = Section(
     name="concurrency",
     title="Concurrency limits and parked jobs",
-    metrics=(BLOCKED, BLOCKED_OLDEST, SLOTS, AT_LIMIT, FOR_KEYS, FOR_KEYS_OLDEST),
+    metrics=(BLOCKED, BLOCKED_OLDEST, SLOTS, AT_LIMIT, FOR_KEYS, FOR_KEYS_OLDEST, FOR_RATES, FOR_RATES_OLDEST),
     read=read,
 )

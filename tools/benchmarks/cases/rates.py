@@ -89,7 +89,7 @@ def waiting(bench: Bench, seconds: float, many: int) -> dict[str, Any]:
     with contextlib.ExitStack() as stack:
         idlers = {}
         for name, count in (("few", FEW), ("many", many)):
-            database = stack.enter_context(bench.server.fresh("pgbus", bench.install_ours))
+            database = stack.enter_context(bench.server.fresh(f"pgbus_{name}", bench.install_ours))
             OURS.run(bench.counters, database, "send_daily", count + 1, module=MODULE)  # The first job runs.
             database.settle()
             idlers[name] = database

@@ -93,7 +93,7 @@ class JobInfo:
     `payload` is a JSON string with a task's arguments, or an event's payload and headers. `payload`, `result` and the
     tracebacks are redacted unless the caller asked for them and the server allows it; `redaction` explains why.
     `max_attempts` is null if this process cannot import `task`. `in_line_since` is when the job entered its queue. The
-    uniqueness and concurrency keys and `limit` are those that the job was enqueued with.
+    uniqueness, concurrency and rate keys and `limit` are those that the job was enqueued with.
 
     `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
     stopped yet.
@@ -124,6 +124,7 @@ class JobInfo:
     uniqueness_strategy: str
     limited_key: str
     limit: int | None
+    rate_key: str
     event_id: UUID | None
     topic: str | None
     batch: int | None
@@ -188,6 +189,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
         uniqueness_strategy=unique.strategy if unique else "",
         limited_key=formatting.name(limit.name or limit.key) if limit else "",
         limit=limit.to if limit else None,
+        rate_key=formatting.name(bound.rate.name or bound.rate.key) if bound.rate else "",
         event_id=job.event_id,
         topic=None if job.topic is None else formatting.name(job.topic),
         batch=job.batch_id,

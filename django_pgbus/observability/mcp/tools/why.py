@@ -219,6 +219,10 @@ def _parked(context: JobFacts) -> Iterator[str]:
     yield _due(job)
     if job.waits_for == "key":
         yield from _behind_lock(context)
+    elif job.waits_for == "rate":
+        rate = context.bound.rate
+        limit = f" ({rate.to:,} per {rate.per:,.10g} s when it was enqueued)" if rate else ""
+        yield f"It waits for the rate limit of the key {_key(context)}{limit}."
     else:
         yield from _behind_limit(context)
     if context.ahead:
