@@ -9,7 +9,7 @@ from django_pgbus.rates.policy import Rate
 from django_pgbus.rates.state import KeyState, clock
 
 # Tokens are handed out up to this many seconds ahead, so that one transaction can serve many starts.
-HORIZON_SECONDS: Final = 0.25
+HORIZON_SECONDS: Final = 0.4
 # A job may use this share of the rate's allowance. The rest covers clock error and the way from the check to the call.
 USABLE_ALLOWANCE: Final = 0.8
 

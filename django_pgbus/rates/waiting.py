@@ -11,8 +11,8 @@ from django_pgbus.rates.state import KeyState, save
 
 # A release covers the tokens of the next LEAD_SECONDS. This is less than `tokens.HORIZON_SECONDS`, so that a released job
 # gets a token when it is claimed.
-LEAD_SECONDS: Final = 0.2
-WAKE_LEAD_SECONDS: Final = 0.125  # the next release is planned this long before the first token that has no job yet
+LEAD_SECONDS: Final = 0.3
+WAKE_LEAD_SECONDS: Final = 0.2  # the next release is planned this long before the first token that has no job yet
 MIN_WAKE_SECONDS: Final = 0.05
 # While released jobs are unclaimed, check this often whether they still exist, since they may be discarded.
 RECHECK_SECONDS: Final = 1.0

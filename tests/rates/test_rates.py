@@ -133,7 +133,7 @@ def test_burst_is_the_most_that_starts_at_once():
 def test_tokens_are_one_interval_apart():
     enqueue_many(ten_a_second, [([], {})] * 100)
     times = [delivery.start.earliest for delivery in claim_and_pick_up().taken]
-    assert len(times) == 2
+    assert len(times) == 3
     assert times[1] - times[0] >= 0.1
 
 
@@ -141,7 +141,7 @@ def test_a_backlog_stays_parked_while_no_worker_claims():
     enqueue_many(ten_a_second, [([], {})] * 20)
     for _ in range(3):
         let_pass(60)
-    assert Message.objects.count() == 2
+    assert Message.objects.count() == 3
 
 
 def test_a_retry_takes_a_token_and_waiting_costs_no_attempt():

@@ -92,7 +92,7 @@ class FetchLoop(ConnectedLoop):
         self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
         self._contended = ContendedJobs()
-        self._paced = PacedJobs()
+        self._paced = PacedJobs(self.on_capacity)
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
         self._found_nothing = False  # at the last poll no job was held, ready or due
@@ -171,8 +171,9 @@ class FetchLoop(ConnectedLoop):
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
+                self._to_requeue += self._paced.take()  # First, so that the timer cannot refill the buffers.
+                self._next_requeue = 0.0
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
-                self._requeue(self._paced.take())
                 self._requeue(self._contended.all())
                 self._contended.clear()
                 self.drained = True
@@ -184,7 +185,6 @@ class FetchLoop(ConnectedLoop):
             return max(0.0, self._subscriptions.due_at - time.monotonic())
         self._requeue(())  # Retry jobs that a lost connection or a row lock kept from being requeued.
         self._read_notifications()
-        self._may_have_work |= self._paced.start_due()
         self._paced.release_if_due()
         if time.monotonic() >= self._next_due:
             self._move_due()
@@ -203,10 +203,10 @@ class FetchLoop(ConnectedLoop):
         if self._poll_failed and self._poll_if_due():
             return 0.0
         now = time.monotonic()
-        wait = max(0.0, min(self._next_poll - now, self._next_due - now, self._paced.next_step - now, retry_in))
+        wait = max(0.0, min(self._next_poll - now, self._next_due - now, self._paced.next_release - now, retry_in))
         if self._fast_poll.is_open and may_claim:
             if not self._fast_poll.is_busy:
-                return max(0.0, min(self._fast_poll.pause, self._paced.next_step - now))
+                return max(0.0, min(self._fast_poll.pause, self._paced.next_release - now))
             wait = min(wait, self._fast_poll.pause)
         if self._to_requeue:
             wait = min(wait, CONTENDED_RETRY_SECONDS)

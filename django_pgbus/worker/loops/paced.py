@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from bisect import insort
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container, Sequence
 from typing import Final
 
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, lifecycle
+from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 MIN_RELEASE_SECONDS: Final = 0.02  # between two releases, because a due key may be locked by another process
+TIMER_IDLE_SECONDS: Final = 1.0
+CAPACITY_REPORT_SECONDS: Final = 0.05  # between two reports that reserved capacity may be free again
 
 
 class PacedJobs:
-    """Holds claimed jobs until their start time, without a thread, earliest first. Used only by the fetch loop."""
+    """
+    Holds claimed jobs until their start time, earliest first.
 
-    def __init__(self) -> None:
+    One timer thread starts them, because the fetch loop would miss start times while it waits for the database.
+    """
+
+    def __init__(self, on_capacity: Callable[[], None]) -> None:
+        self._on_capacity = on_capacity
+        self._changed = threading.Condition()
+        self._has_timer = False
         self._jobs: list[tuple[float, QueueGroup, Delivery]] = []
         self._next_release = float("inf")
 
@@ -36,33 +47,59 @@ class PacedJobs:
             self._next_release = float("inf")
             self.release_in(max(MIN_RELEASE_SECONDS, lifecycle.release_due()))
 
+    @property
+    def next_release(self) -> float:
+        """Return the monotonic time of the next release, or infinity."""
+        return self._next_release
+
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
         """Keep the jobs that have a start time, and return the others."""
-        for delivery in deliveries:
-            if delivery.start is not None:
-                insort(self._jobs, (delivery.start.earliest, group, delivery), key=lambda job: job[0])
+        with self._changed:
+            for delivery in deliveries:
+                if delivery.start is not None:
+                    insort(self._jobs, (delivery.start.earliest, group, delivery), key=lambda job: job[0])
+            if self._jobs and not self._has_timer:
+                self._start_timer()
+            self._changed.notify()
         return [delivery for delivery in deliveries if delivery.start is None]
 
     def count(self, group: QueueGroup) -> int:
         """Return the number of jobs claimed for `group`. The fetch loop reserves capacity for them."""
-        return sum(owner is group for _, owner, _ in self._jobs) if self._jobs else 0
-
-    def start_due(self) -> bool:
-        """Pass the jobs whose start time has come to their queue groups. Return whether there were any."""
-        started = False
-        while self._jobs and self._jobs[0][0] <= time.monotonic():
-            _, group, delivery = self._jobs.pop(0)
-            group.put_first(delivery)
-            started = True
-        return started
-
-    @property
-    def next_step(self) -> float:
-        """Return the monotonic time of the next start or release, or infinity."""
-        return min(self._jobs[0][0], self._next_release) if self._jobs else self._next_release
+        if not self._jobs:
+            return 0
+        with self._changed:
+            return sum(owner is group for _, owner, _ in self._jobs)
 
     def take(self, queues: Container[str] | None = None) -> list[Delivery]:
         """Remove and return the jobs of these queues, or all jobs."""
-        taken = [delivery for _, _, delivery in self._jobs if queues is None or delivery.queue in queues]
-        self._jobs = [job for job in self._jobs if job[2] not in taken]
+        with self._changed:
+            taken = [delivery for _, _, delivery in self._jobs if queues is None or delivery.queue in queues]
+            self._jobs = [job for job in self._jobs if job[2] not in taken]
         return taken
+
+    def _start_timer(self) -> None:
+        try:
+            threading.Thread(target=self._run_timer, name="pgbus-rate-timer", daemon=True).start()
+        except RuntimeError as error:
+            report_error("start of a thread", error)
+            for _, group, delivery in self._jobs:  # The pool's threads then wait for the start times themselves.
+                group.put_first(delivery)
+            self._jobs = []
+        else:
+            self._has_timer = True
+
+    def _run_timer(self) -> None:
+        """Pass each job to its queue group at its start time. End when no job has been held for a while."""
+        reported_at = 0.0
+        with self._changed:
+            while self._jobs or self._changed.wait_for(lambda: self._jobs, TIMER_IDLE_SECONDS):
+                now = time.monotonic()
+                if (wait := self._jobs[0][0] - now) > 0:
+                    self._changed.wait(wait)
+                    continue
+                _, group, delivery = self._jobs.pop(0)
+                group.put_first(delivery)
+                if not self._jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
+                    reported_at = now
+                    self._on_capacity()
+            self._has_timer = False

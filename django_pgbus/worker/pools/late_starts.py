@@ -11,12 +11,16 @@ from django_pgbus.tasks.execution.reporting import report_error
 
 def replace_missed_token(delivery: Delivery) -> None:
     """
-    If the job has missed its start time, take a new token and sleep until it is due, a quarter of a second at most.
+    If the job has missed its start time, take a new token and sleep until it is due, less than half a second.
 
     Requeueing would not help on a worker whose threads are always busy, because the job would be late again. If no token
     is due soon, the job keeps its missed start time and the executor hands it back.
     """
-    if delivery.start is None or time.monotonic() <= delivery.start.latest:
+    if delivery.start is None:
+        return
+    if (now := time.monotonic()) <= delivery.start.latest:
+        if now < delivery.start.earliest:  # This happens only if the timer thread could not be started.
+            time.sleep(delivery.start.earliest - now)
         return
     bound = constraints.readable(delivery.constraints).rate
     try:

@@ -138,14 +138,10 @@ class QueueGroup:
             self.threads.put(to_threads, short_jobs=self._measured and self._average_seconds < SHORT_JOB_SECONDS)
 
     def put_first(self, delivery: Delivery) -> None:
-        """Pass a job whose start time has come to its pool, ahead of the buffered jobs."""
-        runnable = known(delivery)
-        if runnable is not None and runnable.is_async:
-            self._prepare(delivery)
-        else:
-            if not self.threads.buffered:
-                self._filled_at = time.monotonic()
-            self.threads.put_first(delivery)
+        """Pass a job whose start time has come to a thread, ahead of the buffered jobs, even if it is async."""
+        if not self.threads.buffered:
+            self._filled_at = time.monotonic()
+        self.threads.put_first(delivery)
 
     def wake_if_stalled(self) -> bool:
         """Wake one more thread if no buffered job has started. Return whether to call this again soon."""
