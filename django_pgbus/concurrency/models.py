@@ -77,6 +77,8 @@ class BlockedExecution(Work):
     due_at = models.DateTimeField(_("due at"), null=True)  # the job may not run before this time; NULL once it is due
     suspect = models.BooleanField(_("suspect"), db_default=False)
     parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())
+    # When a job that waits for a rate limit expires, in seconds since 1970. It is a copy for the index; the payload decides.
+    deadline = models.FloatField(null=True, editable=False)
 
     class Meta:
         db_table = "pgbus_blocked_executions"
@@ -99,4 +101,5 @@ class BlockedExecution(Work):
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),
             members_index("pgbus_blocked_batch"),
+            models.Index(fields=["deadline"], name="pgbus_blocked_deadline", condition=Q(deadline__isnull=False)),
         ]

@@ -34,6 +34,7 @@ class ParkRequest:
     due_in: float | None = None
     fenced: bool = True
     dropped: str = ""
+    deadline: float | None = None  # when a job that waits for a rate limit expires, in seconds since 1970
 
 
 class ParkResult(NamedTuple):
@@ -65,6 +66,7 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
         due_in=[one.due_in for one in rows],
         raised=[int(one.fenced) for one in rows],
         dropped=[one.dropped for one in rows],
+        deadlines=[one.deadline for one in rows],
     )
     return {id: ParkResult(discarded, batch) for id, discarded, batch in gone}
 
@@ -116,10 +118,13 @@ def promote_for_keys(keys: Sequence[str]) -> tuple[list[Any], dict[str, tuple[in
     if limited:
         sql.POINT_TO_SEMAPHORE.count(ids=[id for id, _ in limited.values()])
     promoted = [(row.key, row.id) for row in rows if row.semaphore is None]
-    free = [id for _, id in promoted]
-    nothing: list[None] = [None] * len(free)
-    moved = sql.PROMOTE.rows(ids=free, ordinals=nothing, durations=nothing, constraints=nothing) if free else []
-    return moved, limited, promoted
+    return promote([id for _, id in promoted]), limited, promoted
+
+
+def promote(ids: list[int]) -> list[Any]:
+    """Move parked jobs that the caller has locked to their queues, without assigning slots. Return the new rows."""
+    nothing: list[None] = [None] * len(ids)
+    return sql.PROMOTE.rows(ids=ids, ordinals=nothing, durations=nothing, constraints=nothing) if ids else []
 
 
 def awaited_keys_among(keys: Iterable[str]) -> list[str]:

@@ -86,6 +86,7 @@ class Delivery:
     not_picked_up: Exception | None = None
     started_at: float = 0.0
     start: StartWindow | None = None  # set when a rate-limited job has taken a token
+    too_late: bool = False  # a rate-limited job got no token because it would expire first; it must not run
     claim_sent_at: float = float("inf")  # the first value of `confirmed_at`, saved by the renewal that replaces it
     progress: ProgressReport | None = None  # the latest report of this run
 

@@ -12,4 +12,6 @@ Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the whol
    It holds the job until then, without a thread. A job that misses its start time needs a new token.
 
 Only step 3 enforces the limit. Jobs that reach their queue another way, such as retries, are parked there if necessary.
+
+A job that expires takes no token. A sweep moves it to its queue after its deadline, and the worker that claims it ends it.
 """

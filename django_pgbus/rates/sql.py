@@ -102,18 +102,19 @@ STILL_QUEUED = Statement(
     """
 )
 
-# Move the next `most` waiting jobs of each key to their queues.
+# Move the next `most` waiting jobs of each key to their queues, except those that expire before `deadline`.
 RELEASE = Statement(
     sql="""
     WITH chosen AS (
         SELECT best.id
-        FROM unnest(%(keys)s::text[], %(counts)s::int[]) AS wanted (key, most)
+        FROM unnest(%(keys)s::text[], %(counts)s::int[], %(deadlines)s::float8[]) AS wanted (key, most, deadline)
         CROSS JOIN LATERAL (
             SELECT blocked.id
             FROM pgbus_blocked_executions AS blocked
             WHERE blocked.waits_for = 'rate'
               AND blocked.key = wanted.key
               AND blocked.due_at IS NULL
+              AND (blocked.deadline < wanted.deadline) IS NOT TRUE
               AND NOT EXISTS (
                   SELECT 1
                   FROM pgbus_queue_states AS state
@@ -142,6 +143,19 @@ RELEASE = Statement(
     SELECT ready.id, ready.queue, ready.priority, ready.suspect, ready.position, gone.key
     FROM ready
     JOIN gone ON gone.id = ready.id
+    """,
+    locks=("blocked_executions",),
+)
+
+# Lock the waiting jobs that have expired. Only jobs that wait for a rate limit have a `deadline`.
+LOCK_EXPIRED = Statement(
+    sql="""
+    SELECT blocked.id
+    FROM pgbus_blocked_executions AS blocked
+    WHERE blocked.deadline <= extract(epoch FROM statement_timestamp())::float8
+    ORDER BY blocked.deadline
+    LIMIT %(limit)s::int
+    FOR UPDATE SKIP LOCKED
     """,
     locks=("blocked_executions",),
 )

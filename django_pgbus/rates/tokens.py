@@ -12,6 +12,24 @@ from django_pgbus.rates.state import KeyState, clock
 HORIZON_SECONDS: Final = 0.4
 # A job may use this share of the rate's allowance. The rest covers clock error and the way from the check to the call.
 USABLE_ALLOWANCE: Final = 0.8
+# A token must lie this long before the job's deadline, or the job could expire on its way to a thread.
+DEADLINE_MARGIN_SECONDS: Final = 0.02
+
+
+def is_too_late(state: KeyState, rate: Rate, deadline: float | None, lead: float) -> bool:
+    """Return whether a job expires before the next token. A job whose deadline is beyond the horizon may still wait."""
+    if deadline is None:
+        return False
+    now = state.now + lead
+    return deadline <= min(rate.token_at(state.next_at, now), now + HORIZON_SECONDS) + DEADLINE_MARGIN_SECONDS
+
+
+def forgo(state: KeyState, job_id: int) -> None:
+    """Leave the token of a released job to the next waiting job. The caller must save `state`."""
+    if job_id in state.released:
+        state.released.remove(job_id)
+        if state.wake_at is not None:
+            state.wake_at = state.now
 
 
 def take(state: KeyState, rate: Rate, job_id: int, lead: float = 0.0) -> StartWindow | None:

@@ -18,6 +18,10 @@ MIN_WAKE_SECONDS: Final = 0.05
 RECHECK_SECONDS: Final = 1.0
 MAX_JOBS_PER_KEY: Final = 1000  # per release
 MAX_KEYS: Final = 100  # per transaction
+MAX_EXPIRED: Final = 1000  # per transaction
+# A release skips jobs that expire less than this long after its last token. In a backlog, the oldest job that has not
+# expired is always about to, so it would get every token and use none.
+MIN_SECONDS_LEFT: Final = 0.05
 
 # Returns the display name of a job's key and its current limit, given its task's path and its stored constraints (JSON).
 # The limit is None if the job is no longer limited.
@@ -37,7 +41,7 @@ def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
     rates = {row.key: get_rate(row.task, row.constraints) for row in sql.FIRST_WAITING.rows(keys=list(states))}
     released = [id for key in rates for id in states[key].released]
     queued = {id for (id,) in sql.STILL_QUEUED.tuples(ids=released)} if released else set()
-    counts = {}
+    counts, deadlines = {}, []
     for key, (name, rate) in rates.items():
         state = states[key]
         state.released = [id for id in state.released if id in queued]
@@ -47,7 +51,8 @@ def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
             tokens = rate.tokens_within(LEAD_SECONDS, state.next_at, state.now)
         if (count := min(tokens - len(state.released), MAX_JOBS_PER_KEY)) > 0:
             counts[key] = count
-    rows = sql.RELEASE.rows(keys=list(counts), counts=list(counts.values())) if counts else []
+            deadlines.append(_last_token(state, rate, count) + MIN_SECONDS_LEFT)
+    rows = sql.RELEASE.rows(keys=list(counts), counts=list(counts.values()), deadlines=deadlines) if counts else []
     for row in rows:
         states[row.key].released.append(row.id)
     emptied = counts.keys() - {row.key for row in sql.FIRST_WAITING.rows(keys=list(counts))} if counts else set()
@@ -55,6 +60,18 @@ def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
         state.wake_at = _next_release(state, rates[key][1]) if key in rates and key not in emptied else None
     save(states.values())
     return rows
+
+
+def _last_token(state: KeyState, rate: Rate | None, count: int) -> float:
+    """Return when the last job starts if `count` more jobs are released."""
+    if rate is None:
+        return state.now
+    return rate.token_at(rate.advance(state.next_at, state.now, len(state.released) + count - 1), state.now)
+
+
+def lock_expired() -> list[int]:
+    """Lock waiting jobs whose deadline has passed, and return their ids. Locks: blocked_executions (skipping)."""
+    return [id for (id,) in sql.LOCK_EXPIRED.tuples(limit=MAX_EXPIRED)]
 
 
 def _next_release(state: KeyState, rate: Rate | None) -> float:

@@ -99,7 +99,7 @@ def debounce(
 
 
 def limits_rate(
-    *bare: Any, to: int = 0, per: float | timedelta = 0, key: LimitKey | None = None, burst: int = 1
+    *bare: Any, to: int = 0, per: float | timedelta | None = None, key: LimitKey | None = None, burst: int = 1
 ) -> Callable[[T], T]:
     """
     Start at most `to` jobs with the same key in any period of length `per`, across all workers.
@@ -111,6 +111,10 @@ def limits_rate(
     A task can have only one rate limit. Invalid options raise InvalidTask when the task is declared.
     """
     _reject_positional(bare, "limits_rate(to=..., per=...)")
+    if per is None:
+        raise InvalidTask(
+            "per is required: give the period in seconds or as a timedelta, as in limits_rate(to=100, per=60)."
+        )
     declared = Rate(to=to, per=per, key=key, burst=burst)
     checked_rate(declared)
     return lambda target: _apply(target, "rate", declared)

@@ -63,16 +63,17 @@ ADMIT = Statement(
                one.queue, one.priority, one.task, one.backend, one.payload, one.constraints, one.delivery, one.errors,
                coalesce(one.enqueued_at, statement_timestamp()) AS enqueued_at,
                one.batch_id, one.unique_key, one.unique_name, one.semaphore, one.ordinal, one.duration, one.rate,
+               one.expires,
                one.semaphore IS NOT NULL AND one.ordinal IS NULL AS parks,
                coalesce(%(due_at)s::timestamptz, statement_timestamp() + %(due_in)s::interval) AS due_at
         FROM unnest(%(ids)s::bigint[], %(queues)s::text[], %(priorities)s::smallint[], %(tasks)s::text[],
                     %(backends)s::text[], %(payloads)s::text[], %(constraints)s::text[], %(deliveries)s::int[],
                     %(errors)s::text[], %(enqueued_at)s::timestamptz[], %(batches)s::bigint[],
                     %(unique_keys)s::text[], %(unique_names)s::text[], %(semaphores)s::text[], %(ordinals)s::int[],
-                    %(durations)s::float8[], %(rates)s::text[])
+                    %(durations)s::float8[], %(rates)s::text[], %(expires)s::float8[])
              WITH ORDINALITY AS one (id, queue, priority, task, backend, payload, constraints, delivery, errors,
                                      enqueued_at, batch_id, unique_key, unique_name, semaphore, ordinal, duration, rate,
-                                     nth)
+                                     expires, nth)
         ORDER BY one.nth
     ), taken AS (
         INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
@@ -98,10 +99,12 @@ ADMIT = Statement(
         ON CONFLICT DO NOTHING -- conflicts only above READ COMMITTED, where PostgreSQL then raises 40001
     ), parked AS (
         INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, errors,
-                                              constraints, batch_id, enqueued_at, waits_for, key, semaphore, due_at)
+                                              constraints, batch_id, enqueued_at, waits_for, key, semaphore, due_at,
+                                              deadline)
         SELECT id, queue, priority, task, backend, payload::json, delivery, errors::jsonb, constraints::json,
                batch_id, enqueued_at, CASE WHEN paced THEN 'rate' ELSE 'semaphore' END,
-               CASE WHEN paced THEN rate ELSE semaphore END, semaphore, CASE WHEN later THEN due_at END
+               CASE WHEN paced THEN rate ELSE semaphore END, semaphore, CASE WHEN later THEN due_at END,
+               CASE WHEN paced THEN extract(epoch FROM enqueued_at)::float8 + expires END
         FROM entering
         WHERE parks
            OR paced

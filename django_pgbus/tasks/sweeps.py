@@ -32,7 +32,7 @@ class PromotionSweep:
     Unblocks jobs that should be able to run.
 
     It moves due delayed jobs to their queues, requeues jobs whose concurrency slot has an expired lease, and queues
-    waiting jobs whose slot or uniqueness key is free.
+    waiting jobs whose slot or uniqueness key is free, or that expired while they waited for a rate limit.
 
     If there is nothing to check, the sweep costs one statement.
     """
@@ -52,6 +52,7 @@ class PromotionSweep:
         count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
         if found.parked:
             self._make_due()
+            count += lifecycle.release_expired()
             count += self._promote("semaphore") + self._promote("key") + self._promote("rate")
         return count
 

@@ -162,6 +162,8 @@ def _promote_and_finish_batches() -> None:
     if waited_for := sql.AWAITED_KEYS.rows():
         semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
         lifecycle.let_in(semaphores, keys)
+        if any(row.waits_for == "rate" for row in waited_for):
+            lifecycle.release_expired()
         lifecycle.release_keys((row.key for row in waited_for if row.waits_for == "rate"), even_planned=True)
 
 

@@ -149,12 +149,14 @@ PROMOTE = Statement(
 PARK = Statement(
     sql="""
     WITH mine AS (
-        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped
+        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped,
+               held.deadline
         FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
                     %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
-                    %(dropped)s::text[])
-             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped) ON held.id = message.id
+                    %(dropped)s::text[], %(deadlines)s::float8[])
+             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped, deadline)
+             ON held.id = message.id
         WHERE message.id = ANY (%(ids)s::bigint[])
           AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
           AND message.leased_until IS NOT NULL
@@ -169,14 +171,15 @@ PARK = Statement(
                   message.batch_id, message.event_id, message.topic,
                   message.enqueued_at, message.suspect, message.worker, message.claimed_at,
                   message.discard_requested OR mine.dropped <> '' AS discarded,
-                  mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped
+                  mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped, mine.deadline
     ), parked AS (
         INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
                                               constraints, batch_id,
-                                              event_id, topic, enqueued_at, suspect, waits_for, key, semaphore, due_at)
+                                              event_id, topic, enqueued_at, suspect, waits_for, key, semaphore, due_at,
+                                              deadline)
         SELECT id, queue, priority, task, backend, payload, delivery + raised, attempts, errors, constraints,
                batch_id, event_id, topic, enqueued_at, suspect AND due_in IS NULL, waits_for, key, semaphore,
-               statement_timestamp() + make_interval(secs => due_in)
+               statement_timestamp() + make_interval(secs => due_in), deadline
         FROM gone
         WHERE NOT discarded
     ), settled AS (

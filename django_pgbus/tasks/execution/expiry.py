@@ -25,6 +25,8 @@ def expires_within(call: Call, delay: float) -> bool:
     deadline = options_in(delivery.payload).deadline(delivery.enqueued_at)
     if deadline is None:
         return False
+    if delivery.too_late:
+        return True
     # The claim read the database's clock. This machine's clock only measures the time since then.
     # A renewal writes `claim_sent_at` before `confirmed_at`, so they are read in the other order.
     elapsed = time.monotonic() - min(call.began, delivery.confirmed_at, delivery.claim_sent_at)

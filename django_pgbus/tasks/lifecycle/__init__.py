@@ -36,7 +36,7 @@ from django_pgbus.tasks.lifecycle.operations import (
     resume_queue,
     run_now,
 )
-from django_pgbus.tasks.lifecycle.pacing import release_due, release_keys, replace_token
+from django_pgbus.tasks.lifecycle.pacing import release_due, release_expired, release_keys, replace_token
 from django_pgbus.tasks.lifecycle.recovery import (
     hand_back,
     hand_back_uncontested,
@@ -98,6 +98,7 @@ __all__ = [
     "redrive",
     "release",
     "release_due",
+    "release_expired",
     "release_keys",
     "release_lapsed",
     "repair_batches",

@@ -205,4 +205,5 @@ def _park_request(
         dropped=dropped,
         due_in=due_in,
         fenced=fenced,
+        deadline=pacing.deadline_of(delivery) if waits_for == "rate" else None,
     )

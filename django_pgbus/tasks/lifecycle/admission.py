@@ -15,6 +15,7 @@ from django_pgbus.postgres.arrays import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import constraints, sql
+from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
 from django_pgbus.uniqueness import keys
 
@@ -169,6 +170,7 @@ class Admission:
             ordinals=[c.ordinal for c in candidates],
             durations=[limit.duration if (limit := c.work.constraints.limit) else None for c in candidates],
             rates=texts([rate.key if (rate := c.work.constraints.rate) else None for c in candidates]),
+            expires=[options_in(c.work.payload).expires if c.work.constraints.rate else None for c in candidates],
             due_at=due if isinstance(due, datetime) else None,
             due_in=due if isinstance(due, timedelta) else None,
         )

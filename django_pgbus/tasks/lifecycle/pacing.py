@@ -9,6 +9,7 @@ from typing import Final
 from django.db import connections, transaction
 
 from django_pgbus import signals
+from django_pgbus.concurrency import parked
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import shared_hook
@@ -17,6 +18,7 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, StartWindow
 from django_pgbus.rates import state, tokens, waiting
 from django_pgbus.tasks import rate_limits
+from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lifecycle.rows import ReadyRow, notify_ready
 from django_pgbus.tasks.rate_limits import BoundRate
 
@@ -39,17 +41,30 @@ class TokenRequests:
         self._states = state.lock(one.key for one, _ in self._wanted.values())
 
     def take(self, deliveries: Iterable[Delivery], lead: float) -> dict[Delivery, str]:
-        """Set `start` on each of these jobs that gets a token. Return the rate key of each job that must wait."""
+        """
+        Set `start` on each of these jobs that gets a token. Return the rate key of each job that must wait.
+
+        A job that would expire before it starts takes no token and does not wait. It is marked as `too_late`.
+        """
         refused = {}
         for delivery in deliveries:
             if delivery in self._wanted:
                 one, rate = self._wanted[delivery]
                 self._states[one.key].describe(one.name, rate)
+                if tokens.is_too_late(self._states[one.key], rate, deadline_of(delivery), lead):
+                    tokens.forgo(self._states[one.key], delivery.id)
+                    delivery.too_late = True
+                    continue
                 delivery.start = tokens.take(self._states[one.key], rate, delivery.id, lead)
                 if delivery.start is None:
                     refused[delivery] = one.key
         state.save(self._states.values())
         return refused
+
+
+def deadline_of(delivery: Delivery) -> float | None:
+    """Return when the job expires, in seconds since 1970, or None if it never does."""
+    return options_in(delivery.payload).deadline(delivery.enqueued_at)
 
 
 def lead_after(statement_seconds: float) -> float:
@@ -72,6 +87,8 @@ def replace_token(delivery: Delivery, bound: BoundRate) -> StartWindow | None:
         set_lock_timeout(lock_timeout)
         lead = lead_after(time.monotonic() - began)
         states = state.lock(keys)
+        if tokens.is_too_late(states[bound.key], rate, deadline_of(delivery), lead):
+            return None
         window = tokens.replace(states[bound.key], rate, missed, lead)
         if window is not None:
             state.save(states.values())
@@ -95,6 +112,22 @@ def release_due() -> float:
         return seconds
     _announce(retrying(transition))
     return waiting.next_release_in()
+
+
+def release_expired() -> int:
+    """
+    Queue the jobs that expired while they waited for a token, and return the count. The worker that claims one ends it.
+
+    Locks: blocked_executions (skipping).
+    """
+
+    def transition() -> list[ReadyRow]:
+        with transaction.atomic(using=database()):
+            return parked.promote(waiting.lock_expired())
+
+    rows = retrying(transition)
+    _announce(rows)
+    return len(rows)
 
 
 def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
