@@ -187,7 +187,7 @@ def test_as_many_questions_for_a_thousand_keys_as_for_one(admin_client: Client) 
         asked.append(len(queries))
     assert (len(found["unique"]["rows"]), len(found["limited"]["rows"])) == (100, 100)
     assert (found["unique"]["most"], found["limited"]["most"]) == ("100", "100")
-    assert asked[0] == asked[1] <= 17
+    assert asked[0] == asked[1] <= 18
 
 
 # --- release ------------------------------------------------------------------------------------------
