@@ -140,15 +140,14 @@ OF_KEY = Statement(
 )
 
 # Read a page of slots and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss
-# a job that is moving between tables. A parked job holds a slot while it waits for a rate limit.
+# a job that is moving between tables. A parked job holds a slot only while it waits for a rate limit.
 UNOWNED = Statement(
     sql="""
     SELECT looked.message_id, looked.leased_until::text AS leased_until,
            NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
            AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
-           AND NOT EXISTS (
-               SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id OFFSET 0
-           ) AS unowned
+           AND (SELECT blocked.waits_for FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id)
+               IS DISTINCT FROM 'rate' AS unowned
     FROM (
         SELECT slot.message_id, slot.leased_until
         FROM pgbus_semaphore_slots AS slot
@@ -177,7 +176,8 @@ REAP = Statement(
     WHERE slot.message_id = ANY (%(ids)s::bigint[])
       AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)
       AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = slot.message_id OFFSET 0)
-      AND NOT EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = slot.message_id OFFSET 0)
+      AND (SELECT blocked.waits_for FROM pgbus_blocked_executions AS blocked WHERE blocked.id = slot.message_id)
+          IS DISTINCT FROM 'rate'
     RETURNING slot.key
     """,
     locks=("semaphore_slots",),
