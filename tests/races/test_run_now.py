@@ -38,7 +38,7 @@ def test_it_stands_in_the_line_with_all_it_carries_and_behind_who_was_there():
     (waiting,) = put(queue="mail", priority=4)
     assert lifecycle.run_now([id]).in_line == {id}
     after = Message.objects.values().get(id=id)
-    kept = before.keys() - {"due_at", "reason"}
+    kept = before.keys() - {"due_at", "reason", "debounce_key"}  # Only delayed jobs have these columns.
     assert {name: after[name] for name in kept} == {name: before[name] for name in kept}
     assert (after["attempts"], len(after["errors"]), after["suspect"]) == (1, 1, False)
     assert [d.id for d in claim(levels=[Level("mail", 4)])] == [waiting, id]
