@@ -8,7 +8,7 @@ class Migration(migrations.Migration):
 
     operations = [
         migrations.CreateModel(
-            name="Progress",
+            name="StoredProgress",
             fields=[
                 ("job_id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("delivery", models.IntegerField()),

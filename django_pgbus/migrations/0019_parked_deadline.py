@@ -8,7 +8,7 @@ class Migration(migrations.Migration):
     atomic = False
 
     dependencies = [
-        ("pgbus", "0019_rename_progress"),
+        ("pgbus", "0018_rate_limits"),
     ]
 
     operations = [
