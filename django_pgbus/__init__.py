@@ -59,13 +59,19 @@ if TYPE_CHECKING:
     from django_pgbus.streams.stream import Stream
     from django_pgbus.tasks.backend import PgbusBackend
     from django_pgbus.tasks.batching.batch import Batch, acurrent_batch, current_batch
-    from django_pgbus.tasks.cancelling import acancel, cancel, is_cancelled
+    from django_pgbus.tasks.control.cancelling import acancel, cancel, is_cancelled
+    from django_pgbus.tasks.control.pausing import apause_queue, aresume_queue, pause_queue, resume_queue
+    from django_pgbus.tasks.control.progress import (
+        JobProgress,
+        aget_progress,
+        areport_progress,
+        get_progress,
+        report_progress,
+    )
+    from django_pgbus.tasks.control.waiting import await_for_result, wait_for_result
     from django_pgbus.tasks.decorators import debounce, ensures_uniqueness, limits_concurrency, limits_rate
     from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
-    from django_pgbus.tasks.pausing import apause_queue, aresume_queue, pause_queue, resume_queue
-    from django_pgbus.tasks.progress import JobProgress, aget_progress, areport_progress, get_progress, report_progress
     from django_pgbus.tasks.task import task
-    from django_pgbus.tasks.waiting import await_for_result, wait_for_result
     from django_pgbus.uniqueness.policy import Unique
 
 __version__ = "0.1.0"
@@ -153,17 +159,17 @@ _MODULE_BY_NAME = {
     "acurrent_batch": "tasks.batching.batch",
     "current_batch": "tasks.batching.batch",
     "ConcurrencyLimitExceeded": "exceptions",
-    "JobProgress": "tasks.progress",
-    "aget_progress": "tasks.progress",
-    "areport_progress": "tasks.progress",
-    "get_progress": "tasks.progress",
-    "report_progress": "tasks.progress",
-    "await_for_result": "tasks.waiting",
-    "wait_for_result": "tasks.waiting",
-    "apause_queue": "tasks.pausing",
-    "aresume_queue": "tasks.pausing",
-    "pause_queue": "tasks.pausing",
-    "resume_queue": "tasks.pausing",
+    "JobProgress": "tasks.control.progress",
+    "aget_progress": "tasks.control.progress",
+    "areport_progress": "tasks.control.progress",
+    "get_progress": "tasks.control.progress",
+    "report_progress": "tasks.control.progress",
+    "await_for_result": "tasks.control.waiting",
+    "wait_for_result": "tasks.control.waiting",
+    "apause_queue": "tasks.control.pausing",
+    "aresume_queue": "tasks.control.pausing",
+    "pause_queue": "tasks.control.pausing",
+    "resume_queue": "tasks.control.pausing",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
     "consume": "streams.consumers",
@@ -179,9 +185,9 @@ _MODULE_BY_NAME = {
     "InvalidKey": "exceptions",
     "JobNotUnique": "exceptions",
     "JobCancelled": "exceptions",
-    "acancel": "tasks.cancelling",
-    "cancel": "tasks.cancelling",
-    "is_cancelled": "tasks.cancelling",
+    "acancel": "tasks.control.cancelling",
+    "cancel": "tasks.control.cancelling",
+    "is_cancelled": "tasks.control.cancelling",
     "Debounce": "debouncing.policy",
     "debounce": "tasks.decorators",
     "Limit": "concurrency.policy",

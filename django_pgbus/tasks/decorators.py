@@ -23,7 +23,7 @@ from django_pgbus.debouncing.policy import Debounce
 from django_pgbus.rates.policy import Rate
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import InvalidTask, Task
-from django_pgbus.tasks.debouncing import checked_debounce
+from django_pgbus.tasks.enqueueing.debouncing import checked_debounce
 from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE, checked_limit, checked_rate, checked_unique
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.uniqueness.policy import Key, OnConflict, Strategy, Unique

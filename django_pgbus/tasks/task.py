@@ -29,8 +29,8 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
-from django_pgbus.tasks.debouncing import checked_debounce
 from django_pgbus.tasks.enqueueing import hints
+from django_pgbus.tasks.enqueueing.debouncing import checked_debounce
 from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.policy import (

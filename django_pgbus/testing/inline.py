@@ -20,12 +20,13 @@ from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import cancelling, lifecycle, outcomes, results
+from django_pgbus.tasks import lifecycle, outcomes, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
+from django_pgbus.tasks.control import cancelling
+from django_pgbus.tasks.control.progress import store_reports
 from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
 from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.tasks.progress import store_reports
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
 

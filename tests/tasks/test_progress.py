@@ -14,7 +14,7 @@ from django_pgbus.models import StoredProgress
 from django_pgbus.progress import store
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.progress import MAX_MESSAGE_LENGTH
+from django_pgbus.tasks.control.progress import MAX_MESSAGE_LENGTH
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.loops import progress as writing
 from tests.line import (

@@ -11,8 +11,8 @@ from django.db import transaction
 from django.db.transaction import TransactionManagementError
 
 from django_pgbus import await_for_result, task, wait_for_result
-from django_pgbus.tasks import waiting
 from django_pgbus.tasks.compat import TaskResultDoesNotExist
+from django_pgbus.tasks.control import waiting
 from django_pgbus.testing import run_enqueued
 from tests.line import COMMITTED
 from tests.running import a_worker

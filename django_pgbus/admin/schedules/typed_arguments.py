@@ -7,7 +7,7 @@ from typing import Any
 from django import forms
 from django.utils.translation import gettext
 
-from django_pgbus.tasks.kinds import PARSE_ERRORS, TYPED, from_text, to_text
+from django_pgbus.tasks.encoding.kinds import PARSE_ERRORS, TYPED, from_text, to_text
 
 
 def with_types_of(stored: Any, edited: Any) -> Any:

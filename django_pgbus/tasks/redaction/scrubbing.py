@@ -18,7 +18,7 @@ from typing import Any, Final
 from urllib.parse import quote, unquote, unquote_plus
 from uuid import UUID
 
-from django_pgbus.tasks.kinds import to_text
+from django_pgbus.tasks.encoding.kinds import to_text
 
 MASK: Final = "********"
 

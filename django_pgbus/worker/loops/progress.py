@@ -11,7 +11,7 @@ from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.progress import store_reports
+from django_pgbus.tasks.control.progress import store_reports
 
 PART: Final = "storing of progress"
 INTERVAL_SECONDS: Final = 1.0

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.kinds import PARSE_ERRORS, from_text
+from django_pgbus.tasks.encoding.kinds import PARSE_ERRORS, from_text
 
 TYPES: Final = "types"
 KEYS: Final = "keys"

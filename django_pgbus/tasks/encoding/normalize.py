@@ -19,8 +19,8 @@ from dataclasses import is_dataclass
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.tasks.kinds import TYPED, to_text
-from django_pgbus.tasks.restoring import KEYS
+from django_pgbus.tasks.encoding.kinds import TYPED, to_text
+from django_pgbus.tasks.encoding.restoring import KEYS
 
 # The deepest nesting allowed. It is the same as in Ruby's JSON parser, and far below the recursion limits of Python and
 # PostgreSQL.
