@@ -293,12 +293,14 @@ class Executor:
                 if is_conflict(error) and tries < MAX_CONFLICT_TRIES:
                     self._reload_arguments(run)
                     continue
-                if is_connection_loss(error) and settled_before(run):
+                if is_connection_loss(error) and self._settled_before(run):
                     break
                 raise
             break
         send_safely(run.runnable.send_succeeded, run.call, value)
         return Committed(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+
+    _settled_before = staticmethod(settled_before)  # The test helpers override it.
 
     def _on_commit(self, run: JobRun, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
         """Record the commit, and restart the timeout for the task's on_commit hooks, which run after this one."""
