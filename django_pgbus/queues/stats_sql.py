@@ -23,10 +23,10 @@ QUEUES = Statement(
         SELECT following.queue, following.priority, following.suspect
         FROM line
         CROSS JOIN LATERAL (
-            SELECT message.queue, message.priority, message.suspect
-            FROM pgbus_messages AS message
-            WHERE (message.queue, message.priority, message.suspect) > (line.queue, line.priority, line.suspect)
-            ORDER BY message.queue, message.priority, message.suspect
+            SELECT queue, priority, suspect
+            FROM pgbus_messages
+            WHERE (queue, priority, suspect) > (line.queue, line.priority, line.suspect)
+            ORDER BY queue, priority, suspect
             LIMIT 1
         ) AS following
     ), later AS (
@@ -40,10 +40,10 @@ QUEUES = Statement(
         SELECT following.queue
         FROM later
         CROSS JOIN LATERAL (
-            SELECT delayed.queue
-            FROM pgbus_delayed AS delayed
-            WHERE delayed.queue > later.queue
-            ORDER BY delayed.queue
+            SELECT queue
+            FROM pgbus_delayed
+            WHERE queue > later.queue
+            ORDER BY queue
             LIMIT 1
         ) AS following
     ), graves AS (
@@ -57,10 +57,10 @@ QUEUES = Statement(
         SELECT following.queue
         FROM graves
         CROSS JOIN LATERAL (
-            SELECT letter.queue
-            FROM pgbus_dead_letters AS letter
-            WHERE letter.queue > graves.queue
-            ORDER BY letter.queue
+            SELECT queue
+            FROM pgbus_dead_letters
+            WHERE queue > graves.queue
+            ORDER BY queue
             LIMIT 1
         ) AS following
     ), levels AS (
@@ -98,12 +98,12 @@ QUEUES = Statement(
         CROSS JOIN LATERAL (
             SELECT count(*) AS number
             FROM (
-                SELECT counted.position
-                FROM pgbus_messages AS counted
-                WHERE counted.queue = level.queue
-                  AND counted.priority = level.priority
-                  AND counted.suspect = level.suspect
-                ORDER BY counted.position
+                SELECT position
+                FROM pgbus_messages
+                WHERE queue = level.queue
+                  AND priority = level.priority
+                  AND suspect = level.suspect
+                ORDER BY position
                 LIMIT (SELECT of_level FROM share) + 1
             ) AS message
         ) AS placed

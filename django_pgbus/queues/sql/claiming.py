@@ -72,7 +72,7 @@ POLL = Statement(
            (SELECT last_value - CASE WHEN is_called THEN 0 ELSE 1 END FROM pgbus_position)::float8 AS number
     UNION ALL
     SELECT 'level', level.queue, level.priority, level.suspect, NULL, NULL,
-           CASE WHEN state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp() THEN 1 ELSE 0 END
+           CASE WHEN paused_at IS NOT NULL OR paused_until > statement_timestamp() THEN 1 ELSE 0 END
     FROM (
         SELECT queue, priority, suspect
         FROM pgbus_levels
@@ -81,7 +81,7 @@ POLL = Statement(
     ) AS level
     LEFT JOIN pgbus_queue_states AS state ON state.queue = level.queue
     UNION ALL
-    SELECT 'paused', stopped.queue, NULL, NULL, NULL, NULL, NULL
+    SELECT 'paused', queue, NULL, NULL, NULL, NULL, NULL
     FROM (
         SELECT queue
         FROM pgbus_queue_states
@@ -91,29 +91,15 @@ POLL = Statement(
     ) AS stopped
     UNION ALL
     SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
-           extract(epoch FROM soonest.due_at - statement_timestamp())::float8
+           extract(epoch FROM due_at - statement_timestamp())::float8
     FROM unnest(%(queues)s::text[]) AS mine (queue)
     CROSS JOIN LATERAL (
-        SELECT waiting.due_at
-        FROM pgbus_delayed AS waiting
-        WHERE waiting.queue = mine.queue
-        ORDER BY waiting.due_at
-        LIMIT 1
+        (SELECT due_at FROM pgbus_delayed WHERE queue = mine.queue ORDER BY due_at LIMIT 1)
+        UNION ALL
+        (SELECT due_at FROM pgbus_blocked_executions WHERE queue = mine.queue AND due_at IS NOT NULL ORDER BY due_at LIMIT 1)
     ) AS soonest
     UNION ALL
-    SELECT 'due', mine.queue, NULL, NULL, NULL, NULL,
-           extract(epoch FROM soonest.due_at - statement_timestamp())::float8
-    FROM unnest(%(queues)s::text[]) AS mine (queue)
-    CROSS JOIN LATERAL (
-        SELECT parked.due_at
-        FROM pgbus_blocked_executions AS parked
-        WHERE parked.queue = mine.queue
-          AND parked.due_at IS NOT NULL
-        ORDER BY parked.due_at
-        LIMIT 1
-    ) AS soonest
-    UNION ALL
-    SELECT 'rate', NULL, NULL, NULL, NULL, NULL, extract(epoch FROM soonest.wake_at - statement_timestamp())::float8
+    SELECT 'rate', NULL, NULL, NULL, NULL, NULL, extract(epoch FROM wake_at - statement_timestamp())::float8
     FROM (
         SELECT wake_at
         FROM pgbus_rate_limits
