@@ -277,7 +277,7 @@ def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
 def test_a_consumer_writes_its_subscriptions_again_only_if_they_were_lost(worker, lost):  # noqa: F811
     Subscription.objects.all().delete()
     w = worker()
-    w.loop._declare = lambda: eventful.declare() or 2
+    w.loop._subscriptions._declare = lambda: eventful.declare() or 2
     w.settle()
     if lost:
         Subscription.objects.all().delete()

@@ -95,7 +95,7 @@ def run():
     executor = Executor(worker="w", watch=TimeoutWatch())
     prepared = executor.prepare(claim_one())
     assert isinstance(prepared, JobRun)
-    return executor.run(prepared)
+    return prepared.sync()  # In a context of its own, so that later tests do not seem to run inside this job.
 
 
 def test_a_run_that_nobody_listens_to_makes_none(quiet, made):
