@@ -105,7 +105,7 @@ DISCARD_REQUESTED: Final = _(
     "it counts as succeeded."
 )
 RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
-PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until it is resumed.")
+PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until the pause ends.")
 NO_WORKER: Final = _("No worker is running.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
 RERUN_IN_ISOLATION: Final = _(

@@ -197,7 +197,9 @@ class BatchAdmin(PgbusAdmin):
     def key_details(self, obj: Any) -> SafeString:
         """Return the batch's uniqueness key and whether the batch still holds it."""
         note = (
-            gettext("released when the batch finished") if obj.finished_at else gettext("held until the batch finishes")
+            gettext("key released when the batch finished")
+            if obj.finished_at
+            else gettext("held until the batch finishes")
         )
         return format_html(
             '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>',

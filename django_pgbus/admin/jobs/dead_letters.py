@@ -146,8 +146,8 @@ REDRIVE: Final = JobAction(
     warning=_(
         "A redriven job is requeued with the same ID, and its attempt count is reset. Effects of earlier "
         "attempts outside the database are not undone. A job remains a dead letter if another job holds its "
-        "uniqueness key, or if its concurrency limit is reached and does not allow waiting. Otherwise a job "
-        "waits (is parked) until a concurrency slot is free. A batch that has already counted the job as failed"
+        "uniqueness key, or if its concurrency limit is reached and does not allow waiting. If the limit allows "
+        "waiting, the job waits for a free slot. A batch that has already counted the job as failed"
         " does not count it again and is not reopened."
     ),
     carry_out=_redrive,

@@ -180,7 +180,7 @@ REQUEUE_RANGE = Statement(
     """,
     locks=("stream_leases",),
 )
-# Splits a range that has repeatedly crashed its workers. Each entry becomes a retry entry that runs in isolation.
+# Splits a range of stream entries that has repeatedly crashed its workers. Each entry is then retried separately.
 SPLIT_RANGE = Statement(
     sql="""
     WITH lease AS (

@@ -1,8 +1,8 @@
 """
 Mask secrets in a string, such as a traceback, in linear time.
 
-A secret is found verbatim, escaped (repr, JSON, HTML, SQL) and encoded (URL, Base64, hexadecimal). A long secret is also
-found in fragments, because exceptions often quote only the beginning of a value.
+A secret is recognized in three forms: verbatim, escaped (repr, JSON, HTML, SQL) or encoded (URL, Base64, hexadecimal).
+Fragments of a long secret are masked too, because exceptions often quote only the beginning of a value.
 """
 
 from __future__ import annotations

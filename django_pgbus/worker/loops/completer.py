@@ -195,9 +195,8 @@ class Completer(ConnectedLoop):
         if isinstance(written, dict):
             for outcome in outcomes:
                 if written.get(outcome.delivery.id):
-                    if (
-                        isinstance(outcome, DeadLettered) and outcome.reason == EXPIRED
-                    ):  # `job_expired` was sent already.
+                    if isinstance(outcome, DeadLettered) and outcome.reason == EXPIRED:
+                        # `job_expired` was sent already.
                         overrides[outcome.delivery] = None if outcome.not_run else RunOutcome.FAILED
                         continue
                     if kind is DeadLettered:

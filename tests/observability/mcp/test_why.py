@@ -56,7 +56,7 @@ def test_a_paused_queue() -> None:
     lifecycle.pause_queue("default", by="anna")
     told = why(rows.a_message())
     assert told["standing"] == "queue paused"
-    assert "Queue default is paused. Workers will not take its jobs until it is resumed." in told["answer"]
+    assert "Queue default is paused. Workers will not take its jobs until the pause ends." in told["answer"]
     assert "was paused by anna at" in told["answer"]
     assert told["may_press"] == ["Resume", "Discard"]
 
