@@ -2,6 +2,7 @@
 
 import json
 import re
+from contextvars import copy_context
 
 import pytest
 from asgiref.sync import async_to_sync
@@ -39,6 +40,7 @@ def test_the_first_frame_is_the_task(failing):
     failing.enqueue()
     executor = Executor(worker="w", watch=TimeoutWatch())
     run = executor.prepare(claim_one())
-    outcome = async_to_sync(executor.arun)(run) if run.runnable.is_async else run.sync()
+    # In a copy of the context, or async_to_sync would leave this job as the current one for later tests.
+    outcome = copy_context().run(async_to_sync(executor.arun), run) if run.runnable.is_async else run.sync()
     frames = re.findall(r'File ".*", line \d+, in (\w+)', json.loads(outcome.error)["traceback"])
     assert frames == [failing.func.__name__]
