@@ -212,6 +212,11 @@ def waiting_for_a_rate() -> str:
     return "paced"
 
 
+def expired_while_waiting() -> None:
+    waiting_for_a_rate()
+    execute("UPDATE pgbus_blocked_executions SET deadline = 0 WHERE waits_for = 'rate'")
+
+
 def replace_a_token(delivery: Any) -> None:
     delivery.task, delivery.start = paced.module_path, StartWindow(0.0, 0.0, 0.0)
     lifecycle.replace_token(delivery, constraints.bind(paced, [], {}).rate)
@@ -232,6 +237,7 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "let_in_after_commit": lambda w: lifecycle.let_in_after_commit(["limit-gone"]),
     "release_keys": lambda w: lifecycle.release_keys([waiting_for_a_rate()], even_planned=True),
     "release_due": lambda w: (waiting_for_a_rate(), lifecycle.release_due()),
+    "release_expired": lambda w: (expired_while_waiting(), lifecycle.release_expired()),
     "replace_token": lambda w: replace_a_token(w.running),
     "finish_batches": lambda w: lifecycle.finish_batches([w.ended]),
     "repair_batches": lambda w: lifecycle.repair_batches([w.deserted]),
