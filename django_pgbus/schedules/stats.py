@@ -61,9 +61,15 @@ def any_exists() -> bool:
 
 def counts() -> dict[State, Count]:
     """Return the number of schedules in each state. Beyond MAX_ROWS schedules, every count is a lower bound."""
-    found = {row.state: row.number for row in stats_sql.COUNTS.rows(limit=MAX_ROWS + 1)}
+    return counts_and_lateness()[0]
+
+
+def counts_and_lateness() -> tuple[dict[State, Count], float]:
+    """Return `counts()` and the seconds that the most overdue schedule has waited, in one query."""
+    rows = stats_sql.COUNTS.rows(limit=MAX_ROWS + 1)
+    found = {row.state: row.number for row in rows}
     more = sum(found.values()) > MAX_ROWS
-    return {state: Count(found.get(state, 0), more) for state in get_args(State)}
+    return {state: Count(found.get(state, 0), more) for state in get_args(State)}, rows[0].lateness if rows else 0.0
 
 
 def late(more_than: timedelta = timedelta(0), *, include_failing: bool = True) -> Late | None:

@@ -10,9 +10,13 @@ _STATE = """
 
 ANY_EXISTS = Statement(sql="SELECT EXISTS (SELECT FROM pgbus_schedules) AS found")
 
+# `lateness` is the same in every row: how long the most overdue schedule has waited, measured as in LATE.
 COUNTS = Statement(
     sql=f"""
-    SELECT counted.state, count(*) AS number
+    SELECT counted.state, count(*) AS number,
+           (SELECT greatest(extract(epoch FROM statement_timestamp() - min(soonest.next_slot)), 0)::float8
+            FROM (SELECT next_slot FROM pgbus_schedules WHERE paused_at IS NULL AND removed_at IS NULL
+                  ORDER BY due_at LIMIT %(limit)s::int) AS soonest) AS lateness
     FROM (SELECT {_STATE} AS state FROM pgbus_schedules AS schedule LIMIT %(limit)s::int) AS counted
     GROUP BY counted.state
     """  # noqa: S608

@@ -279,7 +279,7 @@ def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
 
     waits = [end["restart"] for end in run.ends[:4]]
     assert all(least <= wait <= 2 * least for least, wait in zip([0.125, 0.25, 0.5, 1.0], waits, strict=True))
-    assert "w: ended" in status.not_ready[0]
+    assert "w: exited" in status.not_ready[0]
 
 
 @pytest.mark.slow

@@ -19,9 +19,9 @@ COUNT: Final = Metric(
 
 def read(readings: Readings) -> None:
     """Read the lateness of the most overdue schedule, and count the schedules in each state."""
-    late = stats.late()
-    readings.set(LATENESS, 0.0 if late is None else late.seconds)
-    for state, count in stats.counts().items():
+    counts, lateness = stats.counts_and_lateness()
+    readings.set(LATENESS, lateness)
+    for state, count in counts.items():
         readings.set(COUNT, count, state)
 
 
