@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
+import django_pgbus
+from django_pgbus import ensures_uniqueness, limits_concurrency, task
 from tools.benchmarks import counters
+
+# compare.py also imports this module with versions that have no rate limits. It does not run the rate-limited tasks.
+limits_rate = getattr(django_pgbus, "limits_rate", lambda **options: lambda task: task)
 
 
 @task
