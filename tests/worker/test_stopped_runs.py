@@ -32,6 +32,8 @@ from tests.worker.test_coroutines import delivery
 
 pytestmark = [COMMITTED, pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="reads /proc")]
 
+PF_EXITING = 0x4
+
 here = SimpleNamespace(folder=None)
 
 
@@ -54,13 +56,18 @@ def statement(name):
     return f"SELECT pg_sleep(60) AS {name}"
 
 
+def is_alive(pid):
+    """Read the kernel's flags, because a process's command line is also empty for a moment during exec."""
+    try:
+        flags = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6])
+    except OSError:
+        return False
+    return not flags & PF_EXITING
+
+
 def programs_of(name):
-    path, alive = here.folder / name, []
-    for pid in path.read_text().split() if path.exists() else ():
-        with contextlib.suppress(OSError):
-            if Path(f"/proc/{pid}/cmdline").read_bytes():
-                alive.append(int(pid))
-    return alive
+    path = here.folder / name
+    return [int(pid) for pid in path.read_text().split() if is_alive(pid)] if path.exists() else []
 
 
 def statements_of(name):
@@ -74,7 +81,8 @@ def running(name):
 
 def end(name):
     for pid in programs_of(name):
-        os.kill(pid, signal.SIGKILL)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
     for pid in statements_of(name):
         execute("SELECT pg_cancel_backend(%s)", [pid])
 
@@ -166,7 +174,7 @@ def cleans_up(what, name):
 
 @pytest.fixture
 def worker():
-    """Yield a capsule that records, with each outcome, what its job still had running."""
+    """Yield a queue group that records, with each outcome, what its job still had running."""
     watch, ended, names = TimeoutWatch(), {}, {}
 
     def report(outcome):
