@@ -123,7 +123,7 @@ def _handlers() -> Iterator[CheckMessage]:
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
         from django_pgbus.tasks.discovery import autodiscover
 
-        for module, error in autodiscover(announce=False).items():
+        for module, error in autodiscover(send_signal=False).items():
             yield Error(
                 f"{module} cannot be imported: {type(error).__name__}: {error}",
                 hint="Fix the import error. Until then, `migrate`, `runworker` and other management commands will fail.",

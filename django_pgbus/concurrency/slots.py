@@ -113,7 +113,9 @@ def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> 
 
     def transition(keys: Sequence[str], wait: str | None) -> list[Any]:
         if missing := _missing([key for key in keys if not promotable[key].created]):
-            _create({key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, patience=wait)})
+            _create(
+                {key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, lock_timeout=wait)}
+            )
         locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
         return _promote_locked(locked, promotable, get_limit) if locked else []
 

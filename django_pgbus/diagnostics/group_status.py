@@ -58,11 +58,11 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
         return GroupStatus.HALTED
     if group.paused:
         return GroupStatus.PAUSED
-    has_active_lease = bool(group.leases) and not group.lapsed
+    has_active_lease = bool(group.leases) and not group.has_expired_lease
     if not followed and not has_active_lease:
         return GroupStatus.NO_WORKER if group.lag else GroupStatus.CAUGHT_UP_NO_WORKER
     match group.holds:
-        case (HeldByLease(lapsed=True), *_rest):
+        case (HeldByLease(expired=True), *_rest):
             return GroupStatus.WORKER_UNRESPONSIVE
         case (HeldByLease(), *_rest):
             return GroupStatus.WORKING
@@ -83,7 +83,7 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
 def _blocker(hold: Hold) -> Blocker:
     match hold:
         case HeldByLease():
-            return Blocker.EXPIRED_LEASE if hold.lapsed else Blocker.ACTIVE_LEASE
+            return Blocker.EXPIRED_LEASE if hold.expired else Blocker.ACTIVE_LEASE
         case HeldByEntry():
             if hold.running:
                 return Blocker.ENTRY_RUNNING

@@ -81,15 +81,14 @@ PUBLISH = Statement(
 
 # --- subscriptions ------------------------------------------------------------------------------------
 
-# Lock the subscriptions of these handlers. If `patience` is given, it sets `lock_timeout` for the rest of the
-# transaction.
+# Lock the subscriptions of these handlers. If `lock_timeout` is given, it applies for the rest of the transaction.
 LOCK_SUBSCRIPTIONS = Statement(
     sql="""
-    WITH patience AS MATERIALIZED (
-        SELECT set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
+    WITH timeout_set AS MATERIALIZED (
+        SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
     )
     SELECT subscription.id
-    FROM patience
+    FROM timeout_set
     CROSS JOIN pgbus_subscriptions AS subscription
     WHERE subscription.handler = ANY (%(handlers)s::text[])
     ORDER BY subscription.handler, subscription.pattern

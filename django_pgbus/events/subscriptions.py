@@ -41,7 +41,7 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     def transition() -> None:
         with transaction.atomic(using=database()):
             old_paths = [] if declared is not None else _renamed_paths()
-            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], patience=lock_timeout)
+            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], lock_timeout=lock_timeout)
             sql.DROP_OTHERS.count(handlers=paths, patterns=[pattern.text for pattern in patterns])
             sql.DECLARE.count(
                 patterns=[pattern.text for pattern in patterns],

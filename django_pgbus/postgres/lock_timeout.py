@@ -20,9 +20,9 @@ BATCH_LOCK_TIMEOUT = "100ms"  # the `lock_timeout` when all items are updated in
 ITEM_LOCK_TIMEOUT = "1ms"  # the `lock_timeout` when that has timed out, and each item is retried separately
 
 
-def set_lock_timeout(patience: str | None) -> None:
+def set_lock_timeout(lock_timeout: str | None) -> None:
     """Set `lock_timeout` for the rest of this transaction. None leaves it unchanged. Locks: none."""
-    sql.SET_LOCK_TIMEOUT.tuples(patience=patience)
+    sql.SET_LOCK_TIMEOUT.tuples(lock_timeout=lock_timeout)
 
 
 def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Iterator[tuple[Sequence[Item], T | None]]:
@@ -40,11 +40,11 @@ def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Itera
         yield [item], _unless_blocked([item], transition, ITEM_LOCK_TIMEOUT)
 
 
-def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], patience: str) -> T | None:
+def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock_timeout: str) -> T | None:
     # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
-    wait = None if connections[database()].in_atomic_block else patience
+    wait = None if connections[database()].in_atomic_block else lock_timeout
 
-    def impatient() -> T | None:
+    def try_once() -> T | None:
         try:
             with transaction.atomic(using=database()):
                 return transition(items, wait)
@@ -53,4 +53,4 @@ def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], pati
                 return None
             raise
 
-    return retrying(impatient)
+    return retrying(try_once)

@@ -93,13 +93,13 @@ STATEMENT_TIMEOUT = SessionSettings(
 
 
 def own_connection(
-    purpose: str, *, connect_timeout: int = 5, patience: float = STALL_SECONDS, **options: Any
+    purpose: str, *, connect_timeout: int = 5, stall_seconds: float = STALL_SECONDS, **options: Any
 ) -> BaseDatabaseWrapper:
     """
     Create an unopened, dedicated connection and make it this thread's connection for the pgbus alias.
 
     The connection bypasses Django's pool because it has different session settings. It uses LISTEN_DATABASE if that is
-    set. If a statement gets no response for `patience` seconds, `stall_detection.py` checks whether the connection is
+    set. If a statement gets no response for `stall_seconds`, `stall_detection.py` checks whether the connection is
     dead.
     """
     alias = database()
@@ -120,7 +120,7 @@ def own_connection(
     settings["AUTOCOMMIT"] = True
     connection = template.__class__(settings, alias)
     connection.queries_log = deque(maxlen=0)  # Keep no query log, even with DEBUG: it would only use memory.
-    detect_stalls(connection, patience)
+    detect_stalls(connection, stall_seconds)
     connections[alias] = connection
     return connection
 

@@ -2,7 +2,7 @@
 Detect connections that stay open but never respond, as when a proxy has lost its server.
 
 TCP keepalives miss this case because the proxy acknowledges them. A plain timeout would also abort statements that are
-slow or waiting for a lock. So after `patience` seconds without a response, the waiting thread opens a second connection
+slow or waiting for a lock. So after `stall_seconds` without a response, the waiting thread opens a second connection
 and checks whether the server is running the statement:
 
 - If it is, the thread keeps waiting and checks again later.
@@ -31,7 +31,7 @@ MAX_FAILED_CHECKS: Final = 3
 # The most that one poll of the socket adds to the measured waiting time. psycopg polls every 0.1 s, so a longer gap
 # means that this process was not running.
 MAX_POLL_SECONDS: Final = 0.2
-# Extra wait before a stalled connection is closed, as a fraction of the `patience` timeout. The response may have been
+# Extra wait before a stalled connection is closed, as a fraction of `stall_seconds`. The response may have been
 # sent while the second connection was checking on the statement.
 FINAL_WAIT_FRACTION: Final = 0.2
 CONNECT_TIMEOUT_SECONDS: Final = 3
@@ -69,13 +69,13 @@ class StallDetector:
     """Applies stall detection to every statement of one database session, including COMMIT."""
 
     def __init__(
-        self, session: psycopg.Connection[Any], params: dict[str, Any] | None, patience: float = STALL_SECONDS
+        self, session: psycopg.Connection[Any], params: dict[str, Any] | None, stall_seconds: float = STALL_SECONDS
     ) -> None:
-        """`params` are the arguments for opening the second connection. If they are None, `patience` is a plain timeout."""
+        """`params` are the arguments for opening the second connection. Without them, `stall_seconds` is a plain timeout."""
         self.silent_for = 0.0  # seconds that the current statement has waited for a response; other threads read it
         self._pgconn = session.pgconn
         self._params = params
-        self._stall_seconds = patience
+        self._stall_seconds = stall_seconds
         self._pid = session.info.backend_pid
         self._opened_at = time.monotonic()
         self._wait = session.wait
@@ -157,13 +157,13 @@ class StallDetector:
         return _SessionActivity.NOT_WORKING
 
 
-def detect_stalls(connection: Any, patience: float = STALL_SECONDS) -> None:
+def detect_stalls(connection: Any, stall_seconds: float = STALL_SECONDS) -> None:
     """Add a `StallDetector` to each session that a Django connection opens, and store it as `pgbus_answers`."""
     open_session = connection.get_new_connection
 
     def open_watched_session(params: dict[str, Any]) -> Any:
         session = open_session(params)
-        connection.pgbus_answers = StallDetector(session, params, patience)
+        connection.pgbus_answers = StallDetector(session, params, stall_seconds)
         return session
 
     connection.get_new_connection = open_watched_session

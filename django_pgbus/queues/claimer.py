@@ -82,7 +82,7 @@ class PollResult:
     levels: dict[Level, bool]  # for each known (queue, priority, suspect flag): whether the queue is paused
     paused: set[str]  # names of all paused queues, including those that never held a job
     due_in: dict[str, float]  # seconds until the next delayed message, per queue
-    lapsed: list[int]  # ids of jobs whose leases have expired
+    expired_leases: list[int]  # ids of jobs whose leases have expired
     free: set[Level]  # each (queue, priority, suspect flag) that may have a job to claim
     # True if this poll searched the worker's queues for jobs, so that anything missing from `free` has no ready job.
     looked: bool = False
@@ -254,7 +254,7 @@ class Claimer:
                     below[Level(queue, priority, suspect)].append((position, id, int(number)))
                 case "above":
                     if number == EXPIRED:
-                        polled.lapsed.append(id)
+                        polled.expired_leases.append(id)
                     else:  # The row is a ready job, or the last row of a truncated scan, which ready jobs may follow.
                         polled.free.add(Level(queue, priority, suspect))
                 case "held":
@@ -262,7 +262,7 @@ class Claimer:
                     if number != FREE:
                         still_leased[id] = level
                     if number == EXPIRED:
-                        polled.lapsed.append(id)
+                        polled.expired_leases.append(id)
         if self._leased_below_base:
             self._leased_below_base = still_leased
         # Positions at or below which no new job can appear. Only a poll that searched the queues can use them, so other
@@ -276,7 +276,7 @@ class Claimer:
             floor.base = max(floor.base, base)
             for position, id, state in live:
                 if state == EXPIRED:
-                    polled.lapsed.append(id)
+                    polled.expired_leases.append(id)
                 if state != FREE and position <= floor.base:
                     # Later scans start above this leased job, so remember its id. Do so even if its lease has expired:
                     # requeueing skips a locked row, so the job may still be there at the next poll.

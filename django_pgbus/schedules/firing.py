@@ -111,7 +111,7 @@ class Firer:
             batch.fire([store.read_row(row) for row in rows])
             isolate_commit_hooks(connection, _report_hook_failure)
         self._excluded_until |= dict.fromkeys(batch.unknown_tasks, time.monotonic() + EXCLUDE_TASK_SECONDS)
-        batch.announce()
+        batch.send_signals()
         return batch.fired
 
     def _excluded_tasks(self) -> list[str]:
@@ -138,7 +138,7 @@ class _Batch:
         if done:
             self._advance(done)
 
-    def announce(self) -> None:
+    def send_signals(self) -> None:
         for signal, named in self._signals:
             signal.send_robust(sender=None, **named)
 

@@ -111,9 +111,9 @@ def recurring(
     return declare
 
 
-def autodiscover(*, announce: bool = True) -> dict[str, Exception]:
+def autodiscover(*, send_signal: bool = True) -> dict[str, Exception]:
     """Import the modules that may declare schedules. Return the error of each module that could not be imported."""
-    return discovery.autodiscover(MODULES, announce=announce)
+    return discovery.autodiscover(MODULES, send_signal=send_signal)
 
 
 def _default_names(unnamed: Definition) -> list[str]:

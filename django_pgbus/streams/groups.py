@@ -129,7 +129,7 @@ def halt_reason(name: str, row: Any) -> str | None:
             "the cursor does not match the stream, because the stream was restored into this cluster or its positions"
             f" were restarted (TRUNCATE RESTART IDENTITY, ALTER SEQUENCE). {repair}"
         )
-    if not row.may_look:  # The role may not read the stream's sequence, so `head` is 0 and cannot be trusted.
+    if not row.may_read_sequence:  # The role may not read the stream's sequence, so `head` is 0 and cannot be trusted.
         return (
             "the database role may not read the stream's sequence: GRANT USAGE, SELECT ON SEQUENCE "
             f"{log_table(row.stream_id)}_position."

@@ -55,9 +55,9 @@ LOCK_STREAM = Statement(
 SET_LOCK_TIMEOUT = Statement(
     sql="""
     WITH before AS MATERIALIZED (
-        SELECT current_setting('lock_timeout') AS patience
+        SELECT current_setting('lock_timeout') AS lock_timeout
     )
-    SELECT before.patience, set_config('lock_timeout', %(patience)s::text, false)
+    SELECT before.lock_timeout, set_config('lock_timeout', %(lock_timeout)s::text, false)
     FROM before
     """
 )

@@ -266,9 +266,9 @@ def _first_below(found: Iterable[Any], below: int) -> list[Any]:
 @contextmanager
 def _session_lock_timeout(timeout: str) -> Iterator[None]:
     """Set lock_timeout for the session inside this block. For statements that cannot run in a transaction."""
-    before = logs_sql.SET_LOCK_TIMEOUT.row(patience=timeout).patience
+    before = logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=timeout).lock_timeout
     try:
         yield
     finally:
         if connections[database()].is_usable():
-            logs_sql.SET_LOCK_TIMEOUT.row(patience=before)
+            logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=before)

@@ -23,14 +23,14 @@ class Writer:
     """
     The oldest running transaction in the cluster that has a transaction id, and so may have appended entries.
 
-    `gid` is set for a prepared transaction. `person` is the database role. `seconds` is the transaction's age, or None
+    `gid` is set for a prepared transaction. `role` is the database role. `seconds` is the transaction's age, or None
     if the current role may not see it.
     """
 
     pid: int | None
     gid: str
     database: str | None
-    person: str | None
+    role: str | None
     application: str | None
     state: str | None
     seconds: float | None
@@ -49,7 +49,7 @@ class HeldByLease:
     worker: UUID
     claimed_at: datetime
     until: datetime
-    lapsed: bool
+    expired: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,7 +102,7 @@ class GroupState:
     lag_seconds: float | None
     waiting_seconds: float | None
     leases: Count
-    lapsed: bool
+    has_expired_lease: bool
     ready: Count
     running: Count
     dead: Count
@@ -203,7 +203,7 @@ class LeaseState:
     claimed_at: datetime
     until: datetime
     reclaims: int
-    lapsed: bool
+    expired: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

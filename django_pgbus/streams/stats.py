@@ -127,7 +127,7 @@ def leases(groups: Iterable[int], limit: int = MAX_LISTED) -> list[LeaseState]:
             claimed_at=row.claimed_at,
             until=row.until,
             reclaims=row.reclaims,
-            lapsed=row.lapsed,
+            expired=row.expired,
         )
         for row in rows
     ]
@@ -252,7 +252,7 @@ def _stream(
 def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None) -> GroupState:
     """Build a `GroupState` from the group's row. `next_entries` maps a position to the first entry after it."""
     oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
-    lapsed = row.lease_low is not None and row.lease_lapsed
+    has_expired_lease = row.lease_low is not None and row.lease_expired
     state = GroupState(
         id=row.id,
         stream=row.stream_id,
@@ -269,7 +269,7 @@ def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | 
         lag_seconds=oldest.seconds if oldest else None,
         waiting_seconds=waiting.seconds if waiting else None,
         leases=_count(row.leases, limit),
-        lapsed=lapsed,
+        has_expired_lease=has_expired_lease,
         ready=_count(row.ready, limit),
         running=_count(row.running, limit),
         dead=_count(row.dead, limit),
@@ -289,7 +289,7 @@ def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
             worker=row.lease_worker,
             claimed_at=row.lease_claimed_at,
             until=row.lease_until,
-            lapsed=row.lease_lapsed,
+            expired=row.lease_expired,
         )
         held.append((row.lease_low, lease))
     if row.failed_position is not None and not row.routes:

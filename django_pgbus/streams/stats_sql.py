@@ -158,7 +158,7 @@ GROUPS = Statement(
            coalesce(cursors.pending_xid <= pg_snapshot_xmin(pg_current_snapshot()), false) AS is_proven,
            coalesce(pg_sequence_last_value(log.sequence), 0) AS head,
            lease.low AS lease_low, lease.high AS lease_high, lease.worker AS lease_worker,
-           lease.claimed_at AS lease_claimed_at, lease.until AS lease_until, lease.lapsed AS lease_lapsed,
+           lease.claimed_at AS lease_claimed_at, lease.until AS lease_until, lease.expired AS lease_expired,
            failed.id AS failed_id, failed.position AS failed_position, failed.status AS failed_status,
            failed.attempts AS failed_attempts, failed.due_at AS failed_due_at, failed.is_due AS failed_is_due,
            leases.number AS leases, ready.number AS ready, running.number AS running, dead.number AS dead
@@ -178,7 +178,7 @@ GROUPS = Statement(
     ) AS log
     LEFT JOIN LATERAL (
         SELECT held.low, held.high, held.worker, held.claimed_at, held.until,
-               held.until < statement_timestamp() AS lapsed
+               held.until < statement_timestamp() AS expired
         FROM pgbus_stream_leases AS held
         WHERE held.group_id = groups.id
         ORDER BY held.low
@@ -285,9 +285,9 @@ ALARMS = Statement(
 # may not see other sessions' activity still finds the transaction, but gets NULL for its age.
 OLDEST_WRITER = Statement(
     sql="""
-    SELECT writer.pid, writer.gid, writer.database, writer.person, writer.application, writer.state, writer.seconds
+    SELECT writer.pid, writer.gid, writer.database, writer.role, writer.application, writer.state, writer.seconds
     FROM (
-        SELECT activity.pid, ''::text AS gid, activity.datname::text AS database, activity.usename::text AS person,
+        SELECT activity.pid, ''::text AS gid, activity.datname::text AS database, activity.usename::text AS role,
                activity.application_name AS application, activity.state,
                extract(epoch FROM statement_timestamp() - activity.xact_start)::float8 AS seconds,
                age(activity.backend_xid) AS behind
@@ -308,7 +308,7 @@ OLDEST_WRITER = Statement(
 LEASES = Statement(
     sql="""
     SELECT lease.id, lease.group_id, lease.low, lease.high, lease.worker, lease.claimed_at, lease.until, lease.reclaims,
-           lease.until < statement_timestamp() AS lapsed
+           lease.until < statement_timestamp() AS expired
     FROM pgbus_stream_leases AS lease
     WHERE lease.group_id = ANY (%(groups)s::bigint[])
     ORDER BY lease.group_id, lease.low

@@ -15,11 +15,11 @@ from django_pgbus import signals
 MODULES: Final = ("streams", "handlers")
 
 
-def autodiscover(modules: Sequence[str] = MODULES, *, announce: bool = True) -> dict[str, Exception]:
+def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) -> dict[str, Exception]:
     """
     Import these modules from every installed app. Return {module name: exception} for the imports that failed.
 
-    A failed import does not stop the others. It sends the `handlers_not_loaded` signal, unless `announce` is false.
+    A failed import does not stop the others. It sends the `handlers_not_loaded` signal, unless `send_signal` is false.
     """
     failed: dict[str, Exception] = {}
     for app in apps.get_app_configs():
@@ -35,7 +35,7 @@ def autodiscover(modules: Sequence[str] = MODULES, *, announce: bool = True) -> 
                 failed[name] = (
                     error if isinstance(error, Exception) else ImportError(f"Importing the module raised {error!r}.")
                 )
-                if announce:
+                if send_signal:
                     signals.handlers_not_loaded.send_robust(
                         sender=None, app=app.name, module=module, exception=failed[name]
                     )

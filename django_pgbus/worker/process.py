@@ -94,7 +94,9 @@ class WorkerProcess:
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._on_settled, plan.beat)
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._wake_deadline_loop)
-        board = (reports and reports.board) or Scoreboard.private([spec.threads for spec in plan.queue_groups])
+        scoreboard = (reports and reports.scoreboard) or Scoreboard.private(
+            [spec.threads for spec in plan.queue_groups]
+        )
         first_cells = accumulate((cells_for(spec.threads) for spec in plan.queue_groups), initial=0)
         self._groups = [
             QueueGroup(
@@ -104,12 +106,12 @@ class WorkerProcess:
                 self._reporter.started,
                 self._on_capacity,
                 f"{name}-{number}",
-                board,
+                scoreboard,
                 first,
             )
             for number, (spec, first) in enumerate(zip(plan.queue_groups, first_cells, strict=False))
         ]
-        board.open()
+        scoreboard.open()
         self._fetch_loop = FetchLoop(
             plan=plan,
             worker=worker,

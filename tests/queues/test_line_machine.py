@@ -168,7 +168,7 @@ class Machine(RuleBasedStateMachine):
     def _look(self, worker):
         worker.line.rescan_soon()
         polled = worker.line.poll(LEVELS, ["a", "b"], LEASE)
-        lapsed = set(polled.lapsed)
+        lapsed = set(polled.expired_leases)
         assert lapsed <= {id for id, task in self.tasks.items() if task.lapsed}
         released = release(*lapsed) if lapsed else []
         for id in lapsed:

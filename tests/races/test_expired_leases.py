@@ -54,9 +54,9 @@ def held_below_the_base(line):
 def test_a_lease_that_lapses_below_the_base_is_found():
     line = Claimer()
     held = held_below_the_base(line)
-    assert looks(line).lapsed == []
+    assert looks(line).expired_leases == []
     expire_leases(held.id)
-    assert look(line).lapsed == [held.id]
+    assert look(line).expired_leases == [held.id]
 
 
 def test_a_lease_that_lapses_between_base_and_floor_is_found():
@@ -69,7 +69,7 @@ def test_a_lease_that_lapses_between_base_and_floor_is_found():
         looks(line)
         assert line.floors[DEFAULT].base < held.position <= line.floors[DEFAULT].reach()
         expire_leases(held.id)
-        assert look(line).lapsed == [held.id]
+        assert look(line).expired_leases == [held.id]
 
 
 def test_an_idle_worker_finds_the_lapsed_lease_of_another():
@@ -77,11 +77,11 @@ def test_an_idle_worker_finds_the_lapsed_lease_of_another():
     idle = Claimer()
     put()
     held = claim_one()
-    assert looks(idle, 1).lapsed == []
+    assert looks(idle, 1).expired_leases == []
     expire_leases(held.id)
-    assert look(idle).lapsed == [held.id]
+    assert look(idle).expired_leases == [held.id]
     looks(idle)
-    assert look(idle).lapsed == [held.id]
+    assert look(idle).expired_leases == [held.id]
 
 
 def test_a_lapsed_lease_that_is_locked_just_now_is_released_later():
@@ -92,12 +92,12 @@ def test_a_lapsed_lease_that_is_locked_just_now_is_released_later():
     with sessions() as person:
         person.open()
         person.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", held.id)
-        assert look(line).lapsed == [held.id]
+        assert look(line).expired_leases == [held.id]
         assert release(held.id) == []
         person.commit()
-    assert looks(line).lapsed == [held.id]
+    assert looks(line).expired_leases == [held.id]
     assert release(held.id) == [held.id]
-    assert looks(line).lapsed == []
+    assert looks(line).expired_leases == []
 
 
 def test_two_looks_release_it_once():
@@ -118,7 +118,7 @@ def test_a_lease_renewed_between_look_and_release_stays():
     put()
     held = claim_one(line=line)
     expire_leases(held.id)
-    assert look(line).lapsed == [held.id]
+    assert look(line).expired_leases == [held.id]
     execute("UPDATE pgbus_messages SET leased_until = statement_timestamp() + interval '30 s'")
     assert release(held.id) == []
     assert state(held.id) == "running"
@@ -157,8 +157,8 @@ def test_after_a_restart_no_lease_lapses_for_the_length_of_a_lease(just_started)
     put()
     delivery = claim_one(line=line)
     expire_leases(delivery.id)
-    assert look(line).lapsed == []
-    assert look(Claimer()).lapsed == []
+    assert look(line).expired_leases == []
+    assert look(Claimer()).expired_leases == []
     assert release(delivery.id) == []
     assert state(delivery.id) == "running"
 
@@ -195,7 +195,7 @@ def test_a_delayed_message_has_no_lease_to_lapse():
     delivery = claim_one()
     snooze(delivery, delay=3600)
     line = Claimer()
-    assert looks(line).lapsed == []
+    assert looks(line).expired_leases == []
     assert release(delivery.id) == []
     make_due(delivery.id)
     assert state(delivery.id) == "delayed"

@@ -85,7 +85,7 @@ def test_a_hand_back_between_claim_and_pick_up_keeps_the_slot():
 
 def every_delivery_is_still_leased(monkeypatch):
     """if the pick-up does not ask for the lease"""
-    patch_lifecycle(monkeypatch, "_lock_leased", lambda deliveries, patience: set(deliveries))
+    patch_lifecycle(monkeypatch, "_lock_leased", lambda deliveries, lock_timeout: set(deliveries))
 
 
 @fails_if(every_delivery_is_still_leased)

@@ -47,7 +47,7 @@ def proxy(monkeypatch):
             found |= {"host": "127.0.0.1", "port": proxy.port, "sslmode": "disable", "gssencmode": "disable"}
         return found
 
-    def init(self, session, params, patience=None):
+    def init(self, session, params, stall_seconds=None):
         real_init(self, session, params, 0.3 if params else 30.0)
 
     monkeypatch.setattr(type(connections["default"]), "get_connection_params", params)

@@ -52,12 +52,12 @@ def test_findings_are_limited(monkeypatch):
 
 def test_schedules_that_workers_have_not_seen_are_warnings(monkeypatch):
     recurring(every=60, name="new")(noop)
-    monkeypatch.setattr(registry, "autodiscover", lambda announce: {"app.tasks": ImportError("celery")})
+    monkeypatch.setattr(registry, "autodiscover", lambda send_signal: {"app.tasks": ImportError("celery")})
     assert grades() == {"new": Grade.WARN, "app.tasks": Grade.WARN}
 
 
 def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeypatch):
-    monkeypatch.setattr(registry, "autodiscover", lambda announce: recurring(every=60)(noop))
+    monkeypatch.setattr(registry, "autodiscover", lambda send_signal: recurring(every=60)(noop))
     monkeypatch.setattr("tests.jobs.noop", None)
     assert "pgbus.W013" in {finding.where for finding in project.configuration()}
 

@@ -33,7 +33,7 @@ MUTATIONS = (
     ),
     Mutation(
         "expired-lease-never-found",
-        old="OR scanned.lapsed",
+        old="OR scanned.expired",
         new="",
         tests=("tests/races/test_expired_leases.py",),
     ),

@@ -201,7 +201,7 @@ def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, str]:
 def _transaction_params(hold: HeldByGap) -> dict[str, str]:
     if (writer := hold.writer) is None:
         return {}
-    who = writer.application or writer.person
+    who = writer.application or writer.role
     age = "" if writer.seconds is None else gettext(", open for %(age)s") % {"age": formatting.age(writer.seconds)}
     return {
         "name": formatting.printable(writer.gid),

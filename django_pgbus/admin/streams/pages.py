@@ -393,8 +393,8 @@ def _lease(lease: LeaseState, group: str, situation: SystemSnapshot) -> dict[str
         "group": formatting.printable(group),
         "worker": formatting.printable(situation.name_of(lease.worker)),
         "claimed": formatting.clock(lease.claimed_at),
-        "kind": "lost" if lease.lapsed else "running",
-        "state": (gettext("expired %(time)s") if lease.lapsed else gettext("valid until %(time)s"))
+        "kind": "lost" if lease.expired else "running",
+        "state": (gettext("expired %(time)s") if lease.expired else gettext("valid until %(time)s"))
         % {"time": formatting.clock(lease.until)},
         "reclaims": formatting.number(lease.reclaims) if lease.reclaims > 0 else "",
     }

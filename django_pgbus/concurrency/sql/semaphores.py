@@ -33,12 +33,12 @@ WAIT_TO_CREATE = Statement(
     """
 )
 
-# Take the same advisory locks as WAIT_TO_CREATE without waiting, and return the keys that were locked. `patience` sets
-# `lock_timeout`, which limits how long the following INSERT waits for a transaction that is creating the same semaphore
+# Take the same advisory locks as WAIT_TO_CREATE without waiting, and return the keys that were locked. `lock_timeout`
+# limits how long the following INSERT waits for a transaction that is creating the same semaphore
 # without an advisory lock.
 TRY_TO_CREATE = Statement(
     sql="""
-    SELECT missing.key, set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
+    SELECT missing.key, set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
     FROM (
         SELECT wanted.key
         FROM unnest(%(keys)s::text[]) AS wanted (key)

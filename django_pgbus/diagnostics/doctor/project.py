@@ -25,7 +25,7 @@ MAX_MODELS_LISTED: Final = 5  # The most models that one finding names.
 def configuration() -> Findings:
     """Run Django's system checks for pgbus settings, database aliases and tasks."""
     # Import the modules that declare schedules, because the system checks see only those that have been imported.
-    registry.autodiscover(announce=False)
+    registry.autodiscover(send_signal=False)
     yield from from_system_checks("configuration", checks.run_checks(), "the system checks found no issues")
 
 

@@ -36,7 +36,7 @@ def check() -> Findings:
 
 
 def _broken_modules() -> Findings:
-    for module, error in registry.autodiscover(announce=False).items():
+    for module, error in registry.autodiscover(send_signal=False).items():
         yield Finding(
             Grade.WARN,
             SUBJECT,

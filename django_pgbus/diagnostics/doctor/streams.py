@@ -24,7 +24,7 @@ MAX_WRITER_AGE_SECONDS: Final = 60.0
 def check() -> Iterator[Finding]:
     """Check for problems that stop consumer groups or keep old stream entries from being deleted."""
     # Import the modules that declare streams and consumers. Import errors are left to the system checks.
-    autodiscover(announce=False)
+    autodiscover(send_signal=False)
     known = stats.overview(MAX_STREAMS)
     found = [
         *_logs(known),
@@ -210,13 +210,13 @@ def _late(name: str, group: GroupState) -> Iterator[Finding]:
 def _describe_writer(writer: Writer) -> str:
     if writer.gid:
         return f"the prepared transaction {writer.gid!r} of the database {writer.database!r}"
-    details = [word for word in (writer.application, writer.person, writer.state) if word]
+    details = [word for word in (writer.application, writer.role, writer.state) if word]
     return f"that of process {writer.pid} of the database {writer.database!r} ({', '.join(details)})"
 
 
 def _held_by(hold: Hold) -> str:
     match hold:
-        case HeldByLease(low=low, high=high, lapsed=True):
+        case HeldByLease(low=low, high=high, expired=True):
             return f"entries {low + 1:,} to {high:,} were claimed by a worker that is now unresponsive"
         case HeldByLease(low=low, high=high, worker=worker):
             return f"entries {low + 1:,} to {high:,} are being handled by worker {worker}"

@@ -58,8 +58,8 @@ def queues() -> Findings:
     """Check that every queue with jobs has a worker, and point out queue names that look like typos."""
     backlogs = sql.BACKLOGS.rows(counted=MAX_BACKLOG_COUNT)
     running = sql.LIVE_WORKERS.rows()
-    queue_groups = [capsule for worker in running for capsule in _queue_groups(worker.queues)]
-    known = {name for capsule in queue_groups for name in capsule.names}
+    queue_groups = [group for worker in running for group in _queue_groups(worker.queues)]
+    known = {name for group in queue_groups for name in group.names}
     known |= {row.queue for row in backlogs if _served(row.queue, queue_groups)}
     served = 0
     for row in backlogs:
@@ -98,7 +98,7 @@ def queues() -> Findings:
 
 
 def _served(queue: str, queue_groups: Iterable[QueueGroupSpec]) -> bool:
-    return any(capsule.serves(queue) for capsule in queue_groups)
+    return any(group.serves(queue) for group in queue_groups)
 
 
 def _queue_groups(text: str) -> tuple[QueueGroupSpec, ...]:

@@ -88,7 +88,7 @@ def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, object]:
         case HeldByGap():
             if (writer := hold.writer) is None:
                 return {"position": hold.position}
-            who = writer.application or writer.person
+            who = writer.application or writer.role
             return {
                 "position": hold.position,
                 "name": writer.gid,

@@ -131,16 +131,16 @@ POLL = Statement(
     ) AS live
     UNION ALL
     SELECT 'above', level.queue, level.priority, level.suspect, live.id, live.position,
-           CASE WHEN live.leased_until IS NULL THEN 0 WHEN live.lapsed THEN 2 ELSE 1 END
+           CASE WHEN live.leased_until IS NULL THEN 0 WHEN live.expired THEN 2 ELSE 1 END
     FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
                 %(bases)s::bigint[], %(floors)s::bigint[])
          AS level (queue, priority, suspect, base, floor)
     CROSS JOIN LATERAL (
-        SELECT scanned.id, scanned.position, scanned.leased_until, scanned.lapsed
+        SELECT scanned.id, scanned.position, scanned.leased_until, scanned.expired
         FROM (
             SELECT message.id, message.position, message.leased_until, message.place,
                    message.leased_until < statement_timestamp()
-                       AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS lapsed,
+                       AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS expired,
                    row_number() OVER (PARTITION BY message.leased_until IS NULL ORDER BY message.position) AS nth
             FROM (
                 SELECT line.id, line.position, line.leased_until,
@@ -156,7 +156,7 @@ POLL = Statement(
         ) AS scanned
         -- Return the first ready job, expired leases, and the row at the scan limit (more jobs may follow it).
         WHERE (scanned.leased_until IS NULL AND scanned.nth = 1)
-           OR scanned.lapsed
+           OR scanned.expired
            OR scanned.place = 1000
     ) AS live
     UNION ALL
@@ -206,16 +206,16 @@ LEASES = Statement(
     """
 )
 
-# Locks the jobs that the caller still has leased, and returns their indexes in the given arrays. `patience` sets
-# lock_timeout for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to
-# this statement too.
+# Locks the jobs that the caller still has leased, and returns their indexes in the given arrays. `lock_timeout` is set
+# for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to this
+# statement too.
 LOCK_LEASED = Statement(
     sql="""
-    WITH patience AS MATERIALIZED (
-        SELECT set_config('lock_timeout', coalesce(%(patience)s::text, current_setting('lock_timeout')), true)
+    WITH timeout_set AS MATERIALIZED (
+        SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
     )
     SELECT held.nth - 1 AS index
-    FROM patience
+    FROM timeout_set
     CROSS JOIN pgbus_messages AS message
     JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
          WITH ORDINALITY AS held (id, delivery, claimed_at, nth) ON held.id = message.id
@@ -245,7 +245,7 @@ LEASE_STATES = Statement(
     sql="""
     SELECT message.id, message.delivery, message.started, message.leased_until IS NOT NULL AS leased,
            message.leased_until < statement_timestamp()
-               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS lapsed
+               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS lease_expired
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
     ORDER BY message.id

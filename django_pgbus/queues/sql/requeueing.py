@@ -82,7 +82,7 @@ HELD_BY = Statement(
 # it. If one of a process's running jobs was already a suspect, only that job is charged an attempt.
 REQUEUE_EXPIRED = Statement(
     sql="""
-    WITH lapsed AS (
+    WITH expired AS (
         SELECT message.id, message.worker, message.suspect, message.started
         FROM pgbus_messages AS message
         WHERE message.id = ANY (%(ids)s::bigint[])
@@ -92,15 +92,15 @@ REQUEUE_EXPIRED = Statement(
         ORDER BY message.id
         FOR UPDATE OF message SKIP LOCKED
     ), judged AS (
-        SELECT lapsed.id,
-               lapsed.started AND (lapsed.suspect OR NOT EXISTS (
+        SELECT expired.id,
+               expired.started AND (expired.suspect OR NOT EXISTS (
                    SELECT 1
-                   FROM lapsed AS other
-                   WHERE other.worker = lapsed.worker
+                   FROM expired AS other
+                   WHERE other.worker = expired.worker
                      AND other.suspect
                      AND other.started
                )) AS counted
-        FROM lapsed
+        FROM expired
     )
     UPDATE pgbus_messages AS message
     SET leased_until = NULL,

@@ -34,8 +34,8 @@ PROBE = Statement(
            cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
            cursors.fence, cursors.epoch = %(system)s::text || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
            -- Read the sequence only if permitted. Before PostgreSQL 17, the error would stop all groups.
-           coalesce(CASE WHEN log.may_look THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
-           log.may_look,
+           coalesce(CASE WHEN log.may_read_sequence THEN pg_sequence_last_value(log.sequence) END, 0) AS head,
+           log.may_read_sequence,
            extract(epoch FROM pg_postmaster_start_time()) || '/'
                || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server,
            pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS xmin,
@@ -44,7 +44,7 @@ PROBE = Statement(
                SELECT FROM pgbus_stream_leases AS lease
                WHERE lease.group_id = groups.id AND lease.until < statement_timestamp()
                OFFSET 0
-           ) AS lapsed,
+           ) AS expired,
            (
                SELECT extract(epoch FROM min(exception.due_at) - statement_timestamp())::float8
                FROM pgbus_stream_exceptions AS exception
@@ -54,11 +54,11 @@ PROBE = Statement(
                SELECT extract(epoch FROM min(exception.until) - statement_timestamp())::float8
                FROM pgbus_stream_exceptions AS exception
                WHERE exception.group_id = groups.id AND exception.status = 'running'
-           ) AS lapses_in
+           ) AS expires_in
     FROM pgbus_stream_groups AS groups
     JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
     CROSS JOIN LATERAL (
-        SELECT named.sequence, has_sequence_privilege(named.sequence, 'USAGE, SELECT') AS may_look
+        SELECT named.sequence, has_sequence_privilege(named.sequence, 'USAGE, SELECT') AS may_read_sequence
         FROM to_regclass('pgbus_stream_' || groups.stream_id || '_position') AS named (sequence)
     ) AS log
     WHERE groups.id = ANY (%(groups)s::bigint[])

@@ -50,7 +50,7 @@ RESUME_RANGE = Statement(
 # Takes over the earliest range of stream entries whose lease has expired.
 RECLAIM = Statement(
     sql="""
-    WITH lapsed AS MATERIALIZED (
+    WITH expired AS MATERIALIZED (
         SELECT lease.id
         FROM pgbus_stream_leases AS lease
         WHERE lease.group_id = %(group)s::bigint
@@ -65,7 +65,7 @@ RECLAIM = Statement(
         until = statement_timestamp() + %(lease)s::interval,
         claimed_at = statement_timestamp(),
         reclaims = lease.reclaims + 1
-    WHERE lease.id = ANY (ARRAY(SELECT id FROM lapsed))
+    WHERE lease.id = ANY (ARRAY(SELECT id FROM expired))
     RETURNING lease.id, lease.low, lease.high, lease.reclaims
     """,
     locks=("stream_leases",),

@@ -81,9 +81,9 @@ def store_reports(deliveries: Iterable[Delivery]) -> None:
     }
     # A worker must not wait long here, because the same thread stores the outcomes of jobs. Inside a test's transaction,
     # leave `lock_timeout` unchanged.
-    patience = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
+    lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
     with transaction.atomic(using=database()):
-        set_lock_timeout(patience)
+        set_lock_timeout(lock_timeout)
         store.write(cleaned)
     for report in reports.values():
         report.stored = True

@@ -117,7 +117,9 @@ def _lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> se
 
     Locks: messages.
     """
-    return {deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), patience=lock_timeout)}
+    return {
+        deliveries[index] for (index,) in sql.LOCK_LEASED.tuples(**token_arrays(deliveries), lock_timeout=lock_timeout)
+    }
 
 
 def _after_acquiring(acquired: _Acquired) -> PickedUp:

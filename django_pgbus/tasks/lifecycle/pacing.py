@@ -110,7 +110,7 @@ def release_due() -> float:
 
     if (seconds := waiting.next_release_in()) > 0:  # Usually another worker has been faster.
         return seconds
-    _announce(retrying(transition))
+    _report_promoted(retrying(transition))
     return waiting.next_release_in()
 
 
@@ -126,7 +126,7 @@ def release_expired() -> int:
             return parked.promote(waiting.lock_expired())
 
     rows = retrying(transition)
-    _announce(rows)
+    _report_promoted(rows)
     return len(rows)
 
 
@@ -150,14 +150,14 @@ def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
     for start in range(0, len(wanted), waiting.MAX_KEYS):
         for _, done in all_or_each(wanted[start : start + waiting.MAX_KEYS], transition):
             rows, planned = done or ([], False)
-            _announce(rows)
+            _report_promoted(rows)
             count += len(rows)
             if planned:
                 wake.once_committed(lambda: wake.notify([["rate"]]))
     return count
 
 
-def _announce(rows: Sequence[ReadyRow]) -> None:
+def _report_promoted(rows: Sequence[ReadyRow]) -> None:
     if rows:
         notify_ready(rows)
         signals.jobs_promoted.send_robust(sender=None, count=len(rows))

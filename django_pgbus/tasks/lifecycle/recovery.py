@@ -188,7 +188,7 @@ def _free_slots(
                 _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
                 for row in states.values()
                 if row.id in locked_here and row.leased
-                if row.lapsed or (even_running and (only is None or (row.id, row.delivery) in only))
+                if row.lease_expired or (even_running and (only is None or (row.id, row.delivery) in only))
             ]
             running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
             freed = [key for _, key in slots.free_if_unchanged([slot for slot in seen if slot.message not in running])]

@@ -258,7 +258,7 @@ def _requeue_expired(holders: Sequence[tuple[int, int]]) -> set[int]:
                 _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
                 for message, delivery in sorted(set(holders))
                 if (row := states.get(message)) and row.id in locked
-                if row.delivery == delivery and row.leased and row.lapsed
+                if row.delivery == delivery and row.leased and row.lease_expired
             ]
         )
     )

@@ -49,7 +49,7 @@ class LeaseStateRow(Protocol):
     delivery: int
     started: bool
     leased: bool
-    lapsed: bool | None  # whether the lease has expired; may be None if there is no lease
+    lease_expired: bool | None  # whether the lease has expired; may be None if there is no lease
 
 
 class StoredJobRow(Protocol):

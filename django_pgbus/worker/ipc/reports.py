@@ -56,9 +56,11 @@ MAX_READ_BYTES: Final = 1 << 18  # per read, so that one worker process cannot s
 class Reports:
     """The worker process's end of the pipe. Thread-safe. Reports are dropped if the supervisor has died."""
 
-    def __init__(self, connection: Connection, board: Scoreboard | None = None, vitals: Vitals | None = None) -> None:
+    def __init__(
+        self, connection: Connection, scoreboard: Scoreboard | None = None, vitals: Vitals | None = None
+    ) -> None:
         self._connection = connection
-        self.board = board
+        self.scoreboard = scoreboard
         self.vitals = vitals
         self._lock = threading.Lock()
         with contextlib.suppress(OSError, AttributeError):

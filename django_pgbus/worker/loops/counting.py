@@ -46,9 +46,9 @@ class Counter:
         add = self._tally.add
         for outcome in outcomes:
             delivery = outcome.delivery
-            verdict = overrides[delivery] if delivery in overrides else run_outcome_of(outcome)
-            if verdict is not None:
-                add(delivery, verdict, None if _has_not_run(outcome) else outcome.ran_for)
+            run_outcome = overrides[delivery] if delivery in overrides else run_outcome_of(outcome)
+            if run_outcome is not None:
+                add(delivery, run_outcome, None if _has_not_run(outcome) else outcome.ran_for)
 
     @property
     def has_unwritten(self) -> bool:

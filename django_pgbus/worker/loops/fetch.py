@@ -375,7 +375,7 @@ class FetchLoop(ConnectedLoop):
             self._claimer.rescan_soon()
         self._next_due = now + min(polled.due_in.values(), default=float("inf"))
         self._paced.release_in(polled.release_in)
-        if polled.lapsed and (released := lifecycle.release_lapsed(polled.lapsed, self._plan.lease)):
+        if polled.expired_leases and (released := lifecycle.release_lapsed(polled.expired_leases, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
@@ -409,7 +409,7 @@ class FetchLoop(ConnectedLoop):
         return {level: level.queue in polled.paused for level in self._notified_levels if level in self._levels}
 
     def _nothing_in(self, polled: PollResult) -> bool:
-        return not any(not self._levels.get(level, True) for level in polled.free) and not polled.lapsed
+        return not any(not self._levels.get(level, True) for level in polled.free) and not polled.expired_leases
 
     def _set_levels(self, levels: dict[Level, bool]) -> None:
         """Store the levels (queue and priority) to claim from, and requeue the unstarted jobs of paused queues."""

@@ -187,7 +187,7 @@ class GroupRunner:
         fence.settled = max(fence.settled, row.settled_head)
         fence.prove(row.xmin, (row.pending_head, row.pending_xid))
         self.claimed = row.claimed
-        self.has_expired_range = row.lapsed
+        self.has_expired_range = row.expired
         if row.head <= row.claimed:
             self._blocked_since = None
         elif self._may_pass_gap() or fence.wants_more or self._next_entry_exists():

@@ -56,8 +56,8 @@ class HeartbeatLoop(ConnectedLoop):
     ) -> None:
         # Use short network timeouts. This thread must notice when leases could not be renewed, so it must not hang on a
         # database host that does not respond.
-        patience = max(1.0, min(STALL_SECONDS, plan.beat / 2))
-        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), patience=patience)
+        stall_seconds = max(1.0, min(STALL_SECONDS, plan.beat / 2))
+        super().__init__(connect_timeout=3, tcp_user_timeout=int(plan.beat * 500), stall_seconds=stall_seconds)
         self._plan = plan
         self._worker = worker
         self._supervisor = supervisor

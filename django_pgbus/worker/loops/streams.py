@@ -352,7 +352,7 @@ class StreamLoop(ConnectedLoop):
             runner.fence.forget()
         runner.paused = row.paused
         runner.may_have_work = runner.has_expired_range = False
-        runner.due_at = now + min((d for d in (row.due_in, row.lapses_in) if d is not None), default=float("inf"))
+        runner.due_at = now + min((d for d in (row.due_in, row.expires_in) if d is not None), default=float("inf"))
         if (reason := groups.halt_reason(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
             self._set_halted(runner, reason)
         if runner.refused or runner.paused:

@@ -35,11 +35,11 @@ class QueueGroup:
         on_started: Callable[[Delivery], None],
         on_capacity: Callable[[], None],
         name: str,
-        board: Scoreboard | None = None,
+        scoreboard: Scoreboard | None = None,
         first: int = 0,
     ) -> None:
-        """`first` is the index of this group's first cell in `board`, the shared array of running jobs' ids."""
-        board = board or Scoreboard.private([spec.threads])
+        """`first` is the index of this group's first cell in `scoreboard`, the shared array of running jobs' ids."""
+        scoreboard = scoreboard or Scoreboard.private([spec.threads])
         self.spec = spec
         self._ranks: list[list[Level]] = []
         self._turn = 0
@@ -52,14 +52,14 @@ class QueueGroup:
         self._average_seconds = 0.0
         self._measured = False
         self.threads = ThreadPool(
-            spec.threads, self._run, name, board.writer(first, spec.threads), self._notify_if_capacity
+            spec.threads, self._run, name, scoreboard.writer(first, spec.threads), self._notify_if_capacity
         )
         self.coroutines = CoroutinePool(
             self._arun,
             name,
             coroutine_cells(spec.threads),
-            board.writer(first + spec.threads, coroutine_cells(spec.threads)),
-            board.disable,
+            scoreboard.writer(first + spec.threads, coroutine_cells(spec.threads)),
+            scoreboard.disable,
         )
         self._taken_at = (0, time.monotonic())
         self._filled_at = time.monotonic()  # when the buffer last went from empty to filled

@@ -67,13 +67,13 @@ class Child:
         self._echoes, echoes_of_child = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
-        self._board = Scoreboard.shared(_spawn, [group.threads for group in plan.queue_groups])
+        self._scoreboard = Scoreboard.shared(_spawn, [group.threads for group in plan.queue_groups])
         self.vitals = Vitals(_spawn, sum(cells_for(group.threads) for group in plan.queue_groups))
         start_method = inheritance.chosen_start_method()
         # Not a daemon process, because those may not have children and tasks may need to start processes.
         self.process = _spawn.Process(
             target=run,
-            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._board),
+            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._scoreboard),
             kwargs={"start_method": start_method, "vitals": self.vitals, "echoes": echoes_of_child},
             name=name,
             daemon=False,
@@ -139,7 +139,7 @@ class Child:
 
     def held(self) -> list[HeldJob]:
         """Return the jobs that the process has claimed and not yet finished or requeued."""
-        self.reported.ran = self._board.running()
+        self.reported.ran = self._scoreboard.running()
         return self.reported.held()
 
     def probe(self) -> None:
@@ -192,7 +192,7 @@ class Child:
         """Read the last reports of the exited process, then close its pipes and its process handle."""
         for message in self.reader.read_to_the_end():
             self.reported.enter(message)
-        self.reported.ran = self._board.running()
+        self.reported.ran = self._scoreboard.running()
         self.reader.close()
         self._stacks.close()
         self._echoes.close()
@@ -234,7 +234,7 @@ def run(
     reports: Connection,
     stacks: Connection,
     name: str,
-    board: Scoreboard,
+    scoreboard: Scoreboard,
     *,
     start_method: str | None,
     vitals: Vitals,
@@ -252,7 +252,7 @@ def run(
     faulthandler.enable()
     faulthandler.register(DUMP_STACKS_SIGNAL, file=stacks, all_threads=True)
     threading.Thread(target=_serve_stack_dumps, args=[stacks], name="stacks", daemon=True).start()
-    pipe = Reports(reports, board, vitals)
+    pipe = Reports(reports, scoreboard, vitals)
     pipe.send(("state", {"state": "starting"}))
     with reporting_errors(pipe):
         set_up(plan.project)

@@ -218,7 +218,7 @@ def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: SystemSn
         worker=formatting.name(situation.name_of(lease.worker)),
         claimed_at=formatting.known_utc(lease.claimed_at),
         until=formatting.known_utc(lease.until),
-        lapsed=lease.lapsed,
+        lapsed=lease.expired,
     )
 
 

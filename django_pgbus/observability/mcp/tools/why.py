@@ -198,9 +198,9 @@ def _running(context: JobFacts) -> Iterator[str]:
         claimed_at = formatting.format_timestamp(job.started_at)
         yield f"A worker claimed the job {_elapsed(job.started_at, job)} ago, at {claimed_at}."
     if job.leased_until is not None:
-        lapsed = job.leased_until < job.now
+        expired = job.leased_until < job.now
         yield (
-            f"Its lease {'expired' if lapsed else 'expires, unless it is renewed,'} at "
+            f"Its lease {'expired' if expired else 'expires, unless it is renewed,'} at "
             f"{formatting.format_timestamp(job.leased_until)}."
         )
     yield _attempt(context)
