@@ -1,8 +1,9 @@
 """
 Concurrency limits: at most N jobs with the same key run at once, and the others wait ("are parked") for a free slot.
 
-Each held slot is a database row, so there is no counter that could drift. A job holds its slot from the time it is
-admitted to its queue until it ends, including retries and backoff. While the job runs, the slot also has a lease.
+A limit of N has N slots, and a job needs one of them to run. Each held slot is a database row, so there is no counter
+that could drift. A job holds its slot from the time it is admitted to its queue until it ends, including retries and
+backoff. While the job runs, the slot also has a lease.
 
 A job without a slot is parked: the complete job is stored in `pgbus_blocked_executions`. When a slot is free, the parked
 job with the highest priority (the oldest, among equals) is promoted, which moves it to its queue. Parked jobs never

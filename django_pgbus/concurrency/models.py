@@ -71,13 +71,14 @@ class BlockedExecution(Work):
 
     waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
     key = models.TextField(_("key"))
-    # The concurrency key of the job's limit, if any. A job that waits for a uniqueness key needs a slot of this
-    # concurrency key next.
+    # The concurrency key of the job's limit, if any. If the job is waiting for a uniqueness key, it will need a slot of
+    # this concurrency key once it has the uniqueness key.
     semaphore = models.TextField(_("concurrency key"), null=True)  # noqa: DJ001
     due_at = models.DateTimeField(_("due at"), null=True)  # the job may not run before this time; NULL once it is due
     suspect = models.BooleanField(_("suspect"), db_default=False)
     parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())
-    # When a job that waits for a rate limit expires, in seconds since 1970. It is a copy for the index; the payload decides.
+    # When a job that waits for a rate limit expires, in seconds since 1970. The value is copied from the payload so
+    # that it can be indexed. The payload's value is authoritative.
     deadline = models.FloatField(null=True, editable=False)
 
     class Meta:
@@ -87,8 +88,8 @@ class BlockedExecution(Work):
         default_permissions = ("view",)
         indexes = [
             # Lists the waiting jobs of each key in the order in which they get the slot or uniqueness key. Jobs that are
-            # due have a NULL `due_at`. The condition is always true. It stops the planner from scanning this whole index
-            # for queries that filter only by id.
+            # due have a NULL `due_at`. The index's condition is always true. Its only purpose is to stop the planner
+            # from scanning this whole index for queries that filter only by id.
             models.Index(
                 F("waits_for"),
                 F("key"),

@@ -38,7 +38,7 @@ class ParkRequest:
 
 
 class ParkResult(NamedTuple):
-    """The result of `park()` for one job: whether it was discarded instead of made to wait, and the id of its batch."""
+    """The result of `park()` for one job: its batch id, and whether the job was discarded rather than set aside to wait."""
 
     discarded: bool
     batch: int | None
@@ -73,7 +73,7 @@ def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
 
 def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> tuple[set[str], set[str]]:
     """
-    Mark jobs that wait for a slot or a uniqueness key as due if their scheduled time has passed, so that they can get it.
+    Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key.
 
     Return the (concurrency keys, uniqueness keys) that these jobs wait for.
 
@@ -122,7 +122,11 @@ def promote_for_keys(keys: Sequence[str]) -> tuple[list[Any], dict[str, tuple[in
 
 
 def promote(ids: list[int]) -> list[Any]:
-    """Move parked jobs that the caller has locked to their queues, without assigning slots. Return the new rows."""
+    """
+    Move these waiting jobs to their queues without assigning slots, and return the new rows.
+
+    The caller must have locked the jobs.
+    """
     nothing: list[None] = [None] * len(ids)
     return sql.PROMOTE.rows(ids=ids, ordinals=nothing, durations=nothing, constraints=nothing) if ids else []
 
@@ -147,7 +151,7 @@ def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None
 
 def discard(ids: Sequence[int]) -> dict[int, int | None]:
     """
-    Archive jobs that wait for a slot or a uniqueness key as discarded, and return {job id: batch id} for those found.
+    Discard and archive jobs that wait for a slot or a uniqueness key. Return {job id: batch id} for those found.
 
     Locks: blocked_executions.
     """

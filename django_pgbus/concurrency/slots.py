@@ -29,8 +29,8 @@ MAX_KEYS_PER_PROMOTION: Final = 500
 MAX_JOBS_PER_KEY: Final = 100
 # The most jobs that one sql.PROMOTE statement moves. It is small because the statement searches its arrays for every job.
 MAX_ROWS_PER_STATEMENT: Final = 500
-# The most advisory locks that one transaction takes to show others which semaphore rows it is inserting. PostgreSQL's
-# lock table is small, and all sessions share it.
+# A transaction takes advisory locks to show other transactions which semaphore rows it is inserting. It takes at most
+# this many, because PostgreSQL's lock table is small, and all sessions share it.
 MAX_ADVISORY_LOCKS: Final = 100
 # The limit passed to SQL for a task that no longer declares one: PostgreSQL's largest integer.
 UNLIMITED: Final = 2**31 - 1
@@ -252,7 +252,9 @@ def _create(missing: Mapping[str, DeclaredLimit]) -> None:
 
 def reserve(wanted: Sequence[str], terms: Mapping[str, DeclaredLimit]) -> dict[str, deque[int]]:
     """
-    Return free slot numbers for each key: one per occurrence in `wanted`, as far as the key's limit allows.
+    Return free slot numbers for each concurrency key in `wanted`.
+
+    A key gets one number for each time that it appears in `wanted`, as far as its limit allows.
 
     Jobs that are already waiting for a slot count towards the limit, so that a new job cannot overtake them. The
     semaphores stay locked until the caller's transaction ends. Other transactions that reserve the same key wait until

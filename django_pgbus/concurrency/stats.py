@@ -22,13 +22,14 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues.stats import Count
 
 MAX_COUNT: Final = 1_000_000
-# The most waiting jobs that are read to find the longest wait. It is also where `parked()` stops counting by default.
+# At most this many waiting jobs are read to find the longest wait. By default, `parked()` also stops counting here.
 MAX_SCAN_ROWS: Final = 100_000
 MAX_KEYS: Final = 100
 # The most slots, and the most waiting jobs, that are read in detail for each concurrency key in a list of keys.
 MAX_INSPECTED_PER_KEY: Final = 1_000
 MAX_HOLDERS: Final = 20  # the most slot-holding jobs that are listed for one concurrency key
-# Where counting stops for the jobs that wait for one uniqueness key, and for the jobs that wait ahead of a given job.
+# Counting stops at this number, both for the jobs that wait for one uniqueness key and for the jobs ahead of a given
+# job.
 MAX_WAITERS: Final = 10_000
 
 

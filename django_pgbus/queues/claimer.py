@@ -1,8 +1,9 @@
 """
 Claim jobs, and track where this process starts its claim scans so that it skips dead rows.
 
-While an old snapshot blocks vacuum, a scan from the head of the index reads every dead row. Each level (queue,
-priority, suspect flag) therefore keeps two positions:
+While an old snapshot blocks vacuum, a scan from the head of the index reads every dead row. The process therefore keeps
+two positions for each level. A level is the jobs that share a queue, a priority and the `suspect` flag, which marks
+jobs that were running during a crash. The positions are:
 
 - `floor`: claims start above it. It is only a hint, since a slow transaction can commit a lower position later. Such
   rows are found through the producer's NOTIFY, which carries its lowest position, or by the rescan of (base, floor]
@@ -27,12 +28,12 @@ from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 
-# How long to wait before the start of the claim scan (the floor) moves past a claimed queue position. A short
-# transaction may still commit a job at a lower position, and send no NOTIFY because producers rate-limit notifications.
-# The delay lets the next claims find that job.
+# After a job is claimed, later claims keep scanning from before its queue position for this long. A short transaction
+# may still commit a job at a lower position, and send no NOTIFY because producers rate-limit notifications. The delay
+# lets the next claims find that job.
 FLOOR_DELAY_SECONDS: Final = 0.050
-# The most rows that one poll reads per queue and priority when it looks behind the start of the claim scan for missed
-# jobs and expired leases. Must match the LIMIT in sql.POLL.
+# A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
+# most this many rows per queue and priority. The value must match the LIMIT in sql.POLL.
 MAX_RESCAN_ROWS: Final = 5000
 MAX_CHECKPOINTS: Final = 8
 EXPIRED, LEASED, FREE = 2, 1, 0  # a job's state in the result of sql.POLL: lease expired, leased, or ready
@@ -71,7 +72,7 @@ class Floor:
         self.floor = min(self.floor, below)
 
     def reach(self) -> int:
-        """Return the queue position at which claim scans will start once they have moved past the recently claimed jobs."""
+        """Return the position of the most recently claimed job, or the current start of the scan if that is higher."""
         return max(self.floor, self.claimed[-1][1]) if self.claimed else self.floor
 
 
@@ -84,7 +85,8 @@ class PollResult:
     due_in: dict[str, float]  # seconds until the next delayed message, per queue
     expired_leases: list[int]  # ids of jobs whose leases have expired
     free: set[Level]  # each (queue, priority, suspect flag) that may have a job to claim
-    # True if this poll searched the worker's queues for jobs, so that anything missing from `free` has no ready job.
+    # True if this poll searched the worker's queues for jobs. Only then does `free` list every queue and priority that
+    # has a ready job.
     looked: bool = False
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
@@ -166,8 +168,8 @@ class Claimer:
         if len(claimed) > 1:
             rank = {level: n for n, level in enumerate(levels)}
             claimed.sort(key=lambda d: (rank[d.level], d.position))  # RETURNING yields rows in page order.
-        # Advance each scan start only as far as this claim has read. A claim that returned `limit` jobs stopped at the
-        # last of them, and did not read the later entries of `levels`.
+        # Move the start of later scans forward, but only as far as this claim has read. A claim that returned `limit`
+        # jobs stopped at the last of them, and did not read the later entries of `levels`.
         last = claimed[-1] if len(claimed) >= limit else None
         for level in levels:
             if last is not None and level == last.level:
@@ -255,7 +257,7 @@ class Claimer:
                 case "above":
                     if number == EXPIRED:
                         polled.expired_leases.append(id)
-                    else:  # The row is a ready job, or the last row of a truncated scan, which ready jobs may follow.
+                    else:  # Either this job is ready, or the scan stopped at its row limit and ready jobs may follow.
                         polled.free.add(Level(queue, priority, suspect))
                 case "held":
                     level = Level(queue, priority, suspect)
@@ -265,8 +267,8 @@ class Claimer:
                         polled.expired_leases.append(id)
         if self._leased_below_base:
             self._leased_below_base = still_leased
-        # Positions at or below which no new job can appear. Only a poll that searched the queues can use them, so other
-        # polls leave the saved checkpoints in place.
+        # No new job can appear at or below the positions in `proven`. Only a poll that searched the queues can use
+        # these positions, so other polls leave the saved checkpoints in place.
         proven = self._pop_proven_floors(xmin) if rescanned else {}
         for level, live in below.items():
             floor = self.floors[level]

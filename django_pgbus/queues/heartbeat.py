@@ -24,7 +24,7 @@ class HeldDeliveries:
 
     def add(self, deliveries: Iterable[Delivery]) -> list[Delivery]:
         """
-        Register newly claimed jobs. If this process still holds earlier claims of the same jobs, replace and return them.
+        Register newly claimed jobs, and return any earlier claims of the same jobs that they replace.
 
         The earlier claims are marked as superseded (their lease is lost) here, because the heartbeat no longer checks
         them once they are replaced.

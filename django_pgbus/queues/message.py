@@ -1,4 +1,4 @@
-"""The values that describe a claimed job: `Delivery`, its `Token` and its `Level`."""
+"""The values that describe a claimed job: the claim (`Delivery`), its identity (`Token`) and its source (`Level`)."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from uuid import UUID
 from django_pgbus.postgres.arrays import numbers
 
 # Identifies one claim of a job: the job's id, its delivery number (which rises with each claim), and the time of the
-# claim in microseconds since 1970. The first two are not enough, because a standby that lagged behind issues them again
-# after a failover.
+# claim in microseconds since 1970. The id and the delivery number alone are not enough: after a failover to a standby
+# that lagged behind, the same pair can be issued again.
 Token = tuple[int, int, int]
 
 
@@ -29,7 +29,11 @@ class Level(NamedTuple):
 
 
 class StartWindow(NamedTuple):
-    """When a rate-limited job may start, in monotonic time. `next_at` is its rate key's state after it took the token."""
+    """
+    The period in which a rate-limited job may start, in monotonic time.
+
+    `next_at` is the state of the job's rate limit key just after the job took its token (its permission to start).
+    """
 
     earliest: float
     latest: float
@@ -51,8 +55,9 @@ class Delivery:
     """
     One claim of a job by this process.
 
-    The flags from `started` on change while the job is held, and any thread of the worker may set them. The repr omits
-    the job's arguments and errors, because error trackers send the repr of local variables along with a traceback.
+    The field `started` and the flags after it change while the job is held, and any thread of the worker may set them.
+    The repr omits the job's arguments and errors, because error trackers send the repr of local variables along with a
+    traceback.
     """
 
     position: int
@@ -85,9 +90,9 @@ class Delivery:
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
     not_picked_up: Exception | None = None
     started_at: float = 0.0
-    start: StartWindow | None = None  # set when a rate-limited job has taken a token
-    too_late: bool = False  # a rate-limited job got no token because it would expire first; it must not run
-    claim_sent_at: float = float("inf")  # the first value of `confirmed_at`, saved by the renewal that replaces it
+    start: StartWindow | None = None  # set when the job's rate limit has given it a start time
+    too_late: bool = False  # the job would expire before its rate limit lets it start, so it must not run
+    claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
     progress: ProgressReport | None = None  # the latest report of this run
 
     @property

@@ -179,7 +179,8 @@ class Archived(Work):
 
     outcome = models.CharField(_("outcome"), max_length=20, choices=Outcome)
     result = JsonDocument(_("result"), null=True)
-    # The places of typed values in `result`. A result is a bare JSON value, so it has no room for them itself.
+    # Records where `result` contains values of types that JSON lacks. This needs its own column because `result` is a
+    # bare JSON value, with no room for metadata.
     result_types = JsonDocument(_("result types"), null=True)
     note = models.TextField(_("note"), db_default="")
     worker = models.UUIDField(_("worker"), null=True)

@@ -10,9 +10,9 @@ def _no_renewals() -> tuple[float, float]:
     return math.inf, -math.inf
 
 
-# A hook that tells when the supervisor last renewed this worker's leases on its behalf. It returns two monotonic times
-# for the latest unbroken series of renewals: when the first was committed and when the last was sent. A supervised
-# worker process replaces this default.
+# A hook that tells when the supervisor last renewed this worker's leases on its behalf. It describes the latest series
+# of renewals during which the leases never expired, and returns two monotonic times: when the first renewal was
+# committed and when the last one was sent. A supervised worker process replaces this default.
 series: Callable[[], tuple[float, float]] = _no_renewals
 # A hook that tells the supervisor which stream entries this process has leased for a consumer group, so that the
 # supervisor can renew those leases. It does nothing until a supervised worker process replaces it.

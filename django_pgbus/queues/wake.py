@@ -25,8 +25,8 @@ from django_pgbus.queues.message import Level
 # A process sends at most one NOTIFY per queue and priority in this interval. A notified worker keeps polling for a
 # little longer than this, to find the jobs whose notification was suppressed.
 COALESCE_SECONDS: Final = 0.050  # seconds
-# The minimum time between two writes, by one process, of the `pgbus_levels` row that tells workers that a queue and
-# priority are in use.
+# A row in `pgbus_levels` tells workers that a queue and priority are in use. A process writes each such row at most
+# once in this interval.
 LEVEL_CACHE_SECONDS: Final = 60.0
 # The notification that makes workers read the cancel requests for their jobs.
 CANCELLED: Final = ["cancel"]
@@ -76,12 +76,16 @@ def clear_level_cache() -> None:
 
 
 def should_wake(key: tuple[str | int, ...], now: float) -> bool:
-    """Return True, and record the time, unless this process has notified for this key within `COALESCE_SECONDS`."""
+    """
+    Return False if this process sent a NOTIFY for this key within `COALESCE_SECONDS`.
+
+    Otherwise record the time and return True.
+    """
     return _sent.should_wake(key, now)
 
 
 class _NotifyWorkersHook:
-    """A commit hook that collects where one transaction added jobs and when they are due, and then notifies workers."""
+    """A commit hook that notifies workers. It collects the positions and due times of the jobs that a transaction adds."""
 
     __slots__ = ("began", "has_run", "levels", "soonest")
 

@@ -97,8 +97,9 @@ class Consumer:
             current = imported(self.path, "handler of a stream")
         except ImportError:
             return self
-        # `current` is what the handler's import path refers to now. Ignore it if it has the handler's name but does not
-        # wrap the handler: it is then a later redefinition, or the inner function that the handler itself wraps.
+        # `current` is the object now found at the handler's import path. Ignore that object if it has the handler's
+        # name but does not wrap the handler. In that case it is either a later redefinition or the inner function that
+        # the handler wraps.
         has_same_name = getattr(current, "__qualname__", None) == self.func.__qualname__
         wraps_handler = inspect.unwrap(current, stop=lambda func: func is self.func) is self.func
         return replace(self, func=current) if callable(current) and (wraps_handler or not has_same_name) else self

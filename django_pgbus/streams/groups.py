@@ -175,7 +175,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
 
     If the result is 0, nothing was changed. Otherwise:
 
-    - Workers lose their leases on ranges after `position`, so they cannot commit those ranges.
+    - Workers lose their leases on entries after `position`, so they cannot mark those entries as handled.
     - Retry entries and dead letters after `position` are deleted, because their entries will be delivered again. A dead
       letter is kept if retention has already removed its entry from the stream.
     - Unfinished work at or below `position` continues.

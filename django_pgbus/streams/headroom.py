@@ -7,11 +7,11 @@ from typing import Final
 
 from django_pgbus.streams import partitions
 
-# How many unused positions the existing partitions must cover for an append to skip its savepoint. An append that finds
-# no partition fails, and aborts the caller's transaction unless it runs in a savepoint. A savepoint costs two round
-# trips and an extra transaction id. We skip it if this process saw a position within the last 0.2 seconds and committed
-# partitions cover the next million positions. To exhaust those, other processes would have to append five million
-# entries per second, about a hundred times what PostgreSQL can insert.
+# An append skips its savepoint only if the existing partitions have room for this many more entries. An append that
+# finds no partition fails, and aborts the caller's transaction unless it runs in a savepoint. A savepoint costs two
+# round trips and an extra transaction id. We skip it if this process saw a position within the last 0.2 seconds and
+# committed partitions cover the next million positions. To exhaust those, other processes would have to append five
+# million entries per second, about a hundred times what PostgreSQL can insert.
 MIN_HEADROOM_POSITIONS: Final = 1_000_000
 # How long the position of this process's last append is trusted as an estimate of the end of the stream.
 POSITION_TTL_SECONDS: Final = 0.2

@@ -156,8 +156,8 @@ def drop_orphaned_tables(wanted: Iterable[StreamSpec] = ()) -> int:
     """
     Drop the stream tables that no longer have a row in pgbus_streams, and return how many were dropped.
 
-    A table that was never used, and whose stream name and partition size match an item of `wanted`, is reused for that
-    stream instead. Tests flush the database often, and creating tables is slow.
+    If a table was never used, and its stream name and partition size match an item of `wanted`, it is reused for that
+    stream instead of dropped. This speeds up tests, which flush the database often, because creating tables is slow.
     """
     rows = logs_sql.ORPHANED_TABLES.rows()
     if not rows:

@@ -20,8 +20,8 @@ FIND = Statement(
     WHERE log.name = %(name)s::text
     """
 )
-# Inserts a stream. If another transaction is inserting the same name, this waits, and returns no row if that one
-# commits.
+# Inserts a stream. If another transaction is inserting the same name, the statement waits for that transaction, and
+# returns no row if it commits.
 INSERT_STREAM = Statement(
     sql="""
     INSERT INTO pgbus_streams (name, partition_size, retention)
@@ -51,7 +51,8 @@ LOCK_STREAM = Statement(
     """,
     locks=("streams",),
 )
-# Sets lock_timeout for the session and returns the previous value. For statements that run outside a transaction.
+# Sets lock_timeout for the session and returns the previous value. Use this for statements that run outside a
+# transaction.
 SET_LOCK_TIMEOUT = Statement(
     sql="""
     WITH before AS MATERIALIZED (
@@ -279,7 +280,7 @@ PARTITION_HEADROOM = Statement(
     """
 )
 # Lists the streams that have a retention. `handled` is the lowest `committed` position of the stream's groups, where a
-# group without a cursor counts as 0. It is NULL if the stream has no groups, or if retention may drop unhandled
+# group without a cursor counts as 0. `handled` is NULL if the stream has no groups, or if retention may drop unhandled
 # entries.
 RETAINED = Statement(
     sql="""
@@ -313,8 +314,9 @@ TRY_RETENTION_SESSION_LOCK = Statement(
 RELEASE_RETENTION_SESSION_LOCK = Statement(
     sql="SELECT pg_advisory_unlock(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )
-# Whether the newest entry of a partition is older than the retention. For an empty partition, the first entry after it
-# decides. If there is none, the result is NULL, because an uncommitted transaction may have entries in the partition.
+# Whether the newest entry of a partition is older than the retention. If the partition is empty, the first entry after
+# the partition is tested instead. If there is no such entry, the result is NULL, because an uncommitted transaction may
+# have entries in the partition.
 IS_PAST_RETENTION = LogStatement(
     sql="""
     SELECT coalesce(

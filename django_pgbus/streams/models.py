@@ -151,7 +151,7 @@ class KeyLease(models.Model):
 
 
 class EntryException(models.Model):
-    """A retry entry: a stream entry that is tracked individually because it failed or waits for an entry with its key."""
+    """A stream entry that is retried separately, because it failed or must wait for an earlier entry with the same key."""
 
     class Status(models.TextChoices):
         READY = "ready", _("waiting")
@@ -177,9 +177,9 @@ class EntryException(models.Model):
     # True if the entry was being handled with others when the process crashed. It may be the cause, so it is retried in
     # isolation.
     suspect = models.BooleanField(db_default=False)
-    # Set for a dead letter that was redriven (made ready to run again): the group's `claimed` position when a worker
-    # first claimed it afterwards. Workers that leased ranges below that position may be handling the same key without
-    # having seen this row, so the entry waits for them.
+    # Used only after a dead letter was redriven (made ready to run again). The first time that a worker claims the
+    # redriven entry, it stores the group's `claimed` position here. Workers that leased entries below that position may
+    # be handling the same key without having seen this row, so the entry waits for those workers.
     redriven_behind = models.BigIntegerField(null=True)
 
     class Meta:

@@ -34,8 +34,8 @@ SPARE_PARTITIONS: Final = 2
 MAX_DROPS_PER_CALL: Final = 20
 LOCK_TIMEOUT: Final = "2s"
 # The lock timeout for statements that block appends while they wait. A concurrent detach blocks nothing while it waits
-# for other transactions. But DETACH ... FINALIZE waits for old snapshots while it holds a lock that an append needs to
-# create a partition.
+# for other transactions. DETACH ... FINALIZE does block: it waits for old snapshots while holding a lock, and an append
+# needs that lock to create a partition.
 SHORT_LOCK_TIMEOUT: Final = "100ms"
 # SQLSTATEs that mean another session has locked the table, is detaching one of its partitions, or has just done so.
 BUSY_SQLSTATES: Final = frozenset({"55P03", "55000", "40P01", "42P01"})
@@ -104,7 +104,7 @@ def create_for_append(stream: int, size: int, entries: int = 1) -> int:
     Create the partitions needed to append `entries` more entries, and return how many were missing.
 
     Runs in the caller's transaction if there is one. The stream's row then stays locked until that transaction ends.
-    Other appends that find no partition wait for it, since they need the same partitions. Locks: streams.
+    Other appends that find no partition wait for that lock, since they need the same partitions. Locks: streams.
     """
     existing = {found.number for found in attached(stream)}
     if existing.issuperset(_needed_numbers(stream, size, entries)):
@@ -265,7 +265,7 @@ def _first_below(found: Iterable[Any], below: int) -> list[Any]:
 
 @contextmanager
 def _session_lock_timeout(timeout: str) -> Iterator[None]:
-    """Set lock_timeout for the session inside this block. For statements that cannot run in a transaction."""
+    """Set the session's lock_timeout inside this block, for statements that cannot run in a transaction."""
     before = logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=timeout).lock_timeout
     try:
         yield

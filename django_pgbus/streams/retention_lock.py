@@ -3,8 +3,8 @@ The lock that keeps a retention sweep from removing entries that have just becom
 
 Three changes make retention keep more entries: a rewind, a new group, and a longer retention period. A sweep takes the
 lock, reads what it may remove, and removes it before it releases the lock. So once such a change has committed, no
-sweep still acts on what it read earlier. It is an advisory lock because DETACH PARTITION CONCURRENTLY runs outside a
-transaction, where no row lock can be held.
+sweep can remove entries based on the earlier state. The lock is an advisory lock because DETACH PARTITION CONCURRENTLY
+runs outside a transaction, where no row lock can be held.
 """
 
 from __future__ import annotations

@@ -55,7 +55,7 @@ class RetryEntry(StreamLease):
 
 def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: int = 0) -> list[RetryEntry]:
     """
-    Claim the retry entries after position `after` that are due, in position order and only the first of each key.
+    Claim the due retry entries after position `after`, in order. Only the earliest entry of each key is claimed.
 
     A claim does not count as an attempt. `begin()` counts it. Locks: stream_exceptions (skipping).
     """
@@ -67,7 +67,9 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: 
 
 def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[RetryEntry]:
     """
-    Claim the earliest failed or postponed entry of each of these ordering keys if it is due, without scanning other entries.
+    For each of these ordering keys, claim its earliest failed or postponed entry if that entry is due.
+
+    Other entries are not scanned.
 
     Locks: stream_exceptions (skipping).
     """
@@ -112,7 +114,7 @@ def may_run_now(retry: RetryEntry) -> bool:
 
 def gather_backlog(retry: RetryEntry, limit: int) -> list[Row]:
     """
-    Also claim the entries that wait behind this one for the same key and have never been attempted.
+    Also claim the later entries with the same key as this one, if they have never been attempted.
 
     Return the rows of up to `limit` entries, including this one, or an empty list if no others were claimed. Locks:
     stream_exceptions.
@@ -141,7 +143,9 @@ def end_backlog(retry: RetryEntry, upto: int, failures: Sequence[EntryFailure]) 
 
 def release_backlog(retry: RetryEntry) -> None:
     """
-    Make the running entries with this entry's key ready again, if they were claimed with it or their lease expired.
+    Release the running entries that have the same key as this entry, so that they can be claimed again.
+
+    An entry is released only if it was claimed together with this one, or if its lease has expired.
 
     Locks: stream_exceptions (skipping).
     """

@@ -66,7 +66,7 @@ class HeldByEntry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeldByGap:
-    """A gap that the group waits at: a position whose transaction is still running or has rolled back."""
+    """A missing position that blocks the group. The transaction that took it is still running or has rolled back."""
 
     position: int
     proven: bool  # True if no transaction can commit this position any more, so the next claim will pass it.
@@ -157,7 +157,7 @@ class StreamState:
 
     @property
     def pinned_by(self) -> tuple[GroupState, ...]:
-        """Return the groups whose lag keeps retention from removing expired entries, furthest behind first."""
+        """Return the groups that are so far behind that expired entries cannot be removed, furthest behind first."""
         if self.retention is None or self.drops_unhandled:
             return ()
         age = self.retention.total_seconds()

@@ -188,9 +188,9 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
 def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None) -> list[StreamState]:
     """Return the states of these streams, with at most `each` groups per stream."""
     ids = [row.id for row in rows]
-    # Query in this order: the groups, the oldest running write transaction, the entries. This lets a missing position
-    # be attributed to a transaction. A position that was issued before the first query and is missing in the last one
-    # was either rolled back, or belongs to a transaction that was still running during the second.
+    # Read the groups first, then the oldest running write transaction, then the entries. This order lets us attribute a
+    # missing position to a transaction. Suppose that a position was issued before the first query and is missing in the
+    # third. Its transaction then either rolled back or was still running during the second query.
     found = stats_sql.GROUPS.rows(streams=ids, name=name, each=each + 1, limit=limit)
     writer = stats_sql.OLDEST_WRITER.row()
     oldest_writer = None if writer is None else Writer(**writer._asdict())

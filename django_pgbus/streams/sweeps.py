@@ -43,7 +43,7 @@ def roll_forward() -> int:
     """
     Advance each group's `committed` position over its finished entries, and return how many groups advanced.
 
-    Workers normally do this themselves. This sweep covers workers that exited first.
+    Workers normally do this themselves. The sweep is needed when a worker exits before doing so.
 
     Locks: stream_cursors (skipping), stream_routed.
     """

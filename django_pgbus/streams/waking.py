@@ -51,8 +51,9 @@ def after_commit(stream: int) -> None:
 
 def _wake(streams: set[int] | tuple[int], *, coalesced: bool) -> None:
     now = time.monotonic()
-    # Skip streams that this process notified within the last 50 ms, unless the transaction ran longer than that
-    # (`coalesced` is false). It then appended before those notifications were sent, so they do not cover its entries.
+    # Skip a stream if this process sent a notification for it within the last 50 ms. The exception is a transaction
+    # that ran longer than 50 ms (`coalesced` is false). Such a transaction appended before the recent notifications
+    # were sent, so they do not cover its entries.
     wake.notify(
         [
             ["stream", stream]

@@ -74,7 +74,7 @@ def _forget_transaction_id(*, instance: Any, raw: bool, **kwargs: Any) -> None:
     """
     Clear a loaded stream cursor's `pending_head` and `pending_xid`.
 
-    They refer to a transaction id, which is meaningless in another PostgreSQL cluster.
+    These two fields depend on a transaction id, which is meaningless in another PostgreSQL cluster.
     """
     if raw:
         instance.pending_head, instance.pending_xid = 0, None
@@ -82,7 +82,7 @@ def _forget_transaction_id(*, instance: Any, raw: bool, **kwargs: Any) -> None:
 
 def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
     """
-    Advance an empty stream's position sequence past the loaded consumer group cursor.
+    After a consumer group's cursor is loaded, advance the sequence of its empty stream past that cursor.
 
     Fixtures contain no stream entries, so new entries would otherwise get positions that the group has already passed.
     """

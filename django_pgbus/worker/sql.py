@@ -3,7 +3,7 @@
 from django_pgbus.postgres import Statement
 
 # Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher (the elected
-# leader that runs maintenance), also renew its lease on that role. If the lease has expired and another worker is
+# leader that runs maintenance), also renew its lease on that role. If that lease has expired and another worker is
 # taking over, the statement waits for that worker and then renews nothing.
 HEARTBEAT = Statement(
     sql="""

@@ -25,7 +25,7 @@ def is_test_run() -> bool:
 
 
 def real_aliases() -> list[str]:
-    """Return the aliases for which the test runner has set up no database that another process can open."""
+    """Return the database aliases that lack a test database which another process could open."""
     return [alias for alias in connections if not _is_test_database(alias)]
 
 
@@ -39,7 +39,7 @@ def _is_test_database(alias: str) -> bool:
 
 
 def check_test_can_start_worker() -> None:
-    """Raise ImproperlyConfigured unless a worker would find the jobs of the running test, and no others."""
+    """Check that a worker would see the running test's jobs and no other jobs. Raise ImproperlyConfigured if not."""
     _require_test_databases(real_aliases())
     connection = connections[database()]
     with contextlib.suppress(OperationalError):

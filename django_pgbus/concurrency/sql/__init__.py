@@ -7,13 +7,14 @@ The SQL statements of concurrency limits. Each statement declares the tables who
 
 Lock waits:
 
-- A promotion skips a locked semaphore. The transaction that holds the lock checks for free slots after its commit.
+- A promotion (moving waiting jobs to their queues) skips a locked semaphore. The transaction that holds the lock checks
+  for free slots after its commit.
 - An enqueue with `on_conflict` "discard" or "raise" needs an immediate answer. It waits for the semaphore and holds the
   lock until its transaction ends.
 - Ending a job deletes the job's slot. That waits at most for a heartbeat, or for a worker that is starting the job.
 
-A statement that revokes a slot repeats in its WHERE clause the lease that was read earlier. Starting the job changes that
-lease, so either the slot is kept or the worker notices that the slot is gone.
+A statement that revokes a slot checks in its WHERE clause that the slot's lease has not changed since it was read.
+Starting the job changes the lease, so either the slot is kept or the worker notices that the slot is gone.
 
 `= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """

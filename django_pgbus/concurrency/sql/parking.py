@@ -199,8 +199,8 @@ PARK = Statement(
     again=("messages",),
 )
 
-# Mark jobs that wait for a slot or a uniqueness key as due once their scheduled time has passed. Their waiting time is
-# measured from the scheduled time. Only the returned rows are locked.
+# Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
+# waiting time is measured from the scheduled time. Only the returned rows are locked.
 MAKE_DUE = Statement(
     sql="""
     WITH due AS (

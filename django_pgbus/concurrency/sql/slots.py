@@ -140,7 +140,8 @@ OF_KEY = Statement(
 )
 
 # Read a page of slots and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss
-# a job that is moving between tables. A parked job holds a slot only while it waits for a rate limit.
+# a job that is moving between tables. A job in `pgbus_blocked_executions` holds a slot only while it waits for a rate
+# limit.
 UNOWNED = Statement(
     sql="""
     SELECT looked.message_id, looked.leased_until::text AS leased_until,

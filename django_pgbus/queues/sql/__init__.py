@@ -3,17 +3,18 @@ The SQL statements for the messages, delayed, archive and dead-letter tables. Us
 
 - `enqueueing`: insert jobs and move due ones.
 - `claiming`: poll, claim, and renew leases.
-- `settling`: store outcomes.
-- `requeueing`: requeue jobs whose delivery ended without an outcome.
+- `settling`: store the outcomes of jobs.
+- `requeueing`: requeue claimed jobs that have no outcome, for example after a crash.
 - `operations`: discard, redrive, pause and resume.
-- `maintenance`: levels, notifications and retention.
+- `maintenance`: record the queues and priorities in use, notify workers, and delete old rows.
 
-Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Settling a job may wait for a heartbeat or a claim
-on the same row, and each of those is one short statement. These statements wait for an application's transaction only when
-that transaction has locked the job, for example by discarding it.
+Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Storing a job's outcome may wait for a
+heartbeat or a claim on the same row, and each of those is one short statement. These statements wait for an
+application's transaction only when that transaction has locked the job, for example by discarding it.
 
-A worker identifies its delivery by job id, delivery number and `claimed_at` (see `Token` in message.py). Timestamps that are
-sent or returned once per job are microseconds since 1970 (see postgres/timestamps.py), which a float8 holds exactly.
+A worker identifies its claim on a job (a "delivery") by job id, delivery number and `claimed_at` (see `Token` in
+message.py). Timestamps that are sent or returned once per job are microseconds since 1970 (see postgres/timestamps.py),
+which a float8 holds exactly.
 
 A `server` column changes whenever commits may have been lost. It combines the postmaster's start time, which
 changes on failover and restart, with the reset time of the statistics, which changes on crash recovery (the postmaster

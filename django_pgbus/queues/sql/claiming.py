@@ -51,11 +51,13 @@ CLAIM = Statement(
 # 'snapshot': `id` is this snapshot's xmin, and `number` is the last position that the sequence issued. `position` is a
 # transaction id taken after the snapshot, but only if `mark` asks for a checkpoint, so an idle worker uses no ids.
 # `queue` identifies the server, and includes the sequence's OID because that changes when a dump is restored.
-# 'level': a registered level. `number` is 1 if its queue is paused.
+# 'level': a (queue, priority, suspect flag) combination that is in use. `number` is 1 if its queue is paused.
 # 'paused': a paused queue.
 # 'due': `number` is the seconds until the queue's next delayed or parked job is due.
 # 'rate': `number` is the seconds until jobs that wait for a rate limit must be released.
-# 'below', 'above': jobs found between base and floor, or above the floor. Returned only by a rescan.
+# 'below', 'above': jobs below or above the position at which claims start to scan (the floor). 'below' covers only
+# positions above the base, at or below which no new job can appear (see claimer.py). Both kinds are returned only by a
+# rescan.
 # 'held': the leased jobs below the base that the worker checks by id.
 # For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
 POLL = Statement(
@@ -228,8 +230,8 @@ LOCK_LEASED = Statement(
     locks=("messages",),
 )
 
-# Locks jobs before their slot, key or event claim is taken away. A row that is already locked is skipped, because its
-# worker is alive or the job's outcome is being stored.
+# Locks jobs before their concurrency slot, uniqueness key or claim on an event is taken away. A row that is already
+# locked is skipped, because its worker is alive or the job's outcome is being stored.
 LOCK_UNLESS_LOCKED = Statement(
     sql="""
     SELECT message.id

@@ -1,4 +1,4 @@
-"""Requeue jobs whose delivery ended without an outcome."""
+"""Requeue claimed jobs that have no outcome, because their worker gave them back or died."""
 
 from django_pgbus.postgres import Statement
 
@@ -79,7 +79,8 @@ HELD_BY = Statement(
 
 # Requeues the jobs whose expired leases a poll has found, and marks them as suspects, to be rerun in isolation. The
 # delivery number is not incremented: the missing lease blocks writes from the old worker until the next claim increments
-# it. If one of a process's running jobs was already a suspect, only that job is charged an attempt.
+# it. Normally each job that had started counts an attempt. But if one of a process's started jobs was already a suspect
+# from an earlier crash, only that job counts an attempt.
 REQUEUE_EXPIRED = Statement(
     sql="""
     WITH expired AS (

@@ -1,4 +1,4 @@
-"""Store the outcome of a delivery by moving the job out of the messages table."""
+"""Store the outcome of a claimed job by moving the job out of the messages table."""
 
 from django_pgbus.postgres import Statement
 
@@ -168,10 +168,11 @@ SKIP = Statement(
     again=("messages",),
 )
 
-# Finds the delivery number of each job's last run whose outcome was stored, for a worker that lost the reply to its
-# COMMIT. A rescheduled job may already be ready again, or even claimed again, so the messages table is searched too. A
-# requeued job does not match by mistake, because it either has its `suspect` flag set or has a higher delivery number.
-# The caller compares `enqueued_at`, since a different job can get the same id after a failover.
+# Lets a worker that lost the reply to its COMMIT find out whether its outcomes were stored. For each job, this returns
+# the delivery number (the claim counter) of the last run that has a stored outcome. A rescheduled job may already be
+# ready again, or even claimed again, so the messages table is searched too. A requeued job does not match by mistake,
+# because it either has its `suspect` flag set or has a higher delivery number. The caller compares `enqueued_at`, since
+# a different job can get the same id after a failover.
 SETTLED = Statement(
     sql="""
     SELECT id, delivery, (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at

@@ -99,7 +99,7 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
     except Exception as error:
-        if watcher.done():  # The watcher saw the lease as lost. Trust that, even if a heartbeat has renewed it since.
+        if watcher.done():  # Once the watcher has reported the lease as lost, ignore any later renewal.
             raise TaskSuperseded("The handler was cancelled because its lease was lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):
             raise TaskTimeout(f"The handler ran for more than {consumer.timeout:g} seconds.") from error

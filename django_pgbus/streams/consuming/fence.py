@@ -1,9 +1,10 @@
 """
 Work out which positions of a stream are final, so that a group can move past gaps without skipping an entry.
 
-A position is final once the transaction that took it has ended. To prove that, a worker makes an *observation*: it
-reads the stream's head (the last issued position), and takes a transaction id in a later statement. Once the `xmin` of
-any snapshot has reached that id, all positions up to that head are final. docs/architecture/streams.md has the proof.
+A gap is a position without a visible entry. A position is final once the transaction that took it has ended, so a final
+gap can never be filled. To prove that a position is final, a worker makes an *observation*: it reads the stream's head
+(the last issued position), and takes a transaction id in a later statement. Once the `xmin` of any snapshot has reached
+that id, all positions up to that head are final. docs/architecture/streams.md has the proof.
 
 Observations are kept until they are proven. If each poll replaced the previous observation, none would ever become old
 enough while transactions overlap.
@@ -23,8 +24,8 @@ from django_pgbus.streams import sql
 # The version number of this module's algorithm for passing gaps. It is stored in each group's cursor, and workers
 # refuse to consume a group whose cursor has another number.
 FENCE_VERSION: Final = 1
-# The most observations, (last issued position, transaction id) pairs, that a worker keeps for one stream while it waits
-# for older transactions to end.
+# The maximum number of observations that a worker keeps for one stream while it waits for older transactions to end. An
+# observation is a (last issued position, transaction id) pair.
 MAX_OBSERVATIONS: Final = 64
 
 
@@ -36,15 +37,15 @@ class Fence:
     A group may only move past a missing position once it is final. The record is discarded when the connection changes.
     """
 
-    # Identifies the PostgreSQL server run from which this object's positions were read (`sql.SERVER`). After a restart
-    # or failover it no longer matches, and claims that rely on those positions do nothing.
+    # Identifies the PostgreSQL server from which this object's positions were read (`sql.SERVER`). A restart or
+    # failover changes the server's identity, and claims that rely on the old positions then do nothing.
     server: str | None = None
     head: int = 0  # The highest issued position that this worker has seen.
     settled: int = 0  # The transactions of all positions up to this one are known to have ended.
-    # Claims may skip missing positions up to this one. It is set from `settled` after checking that no partition is
-    # being attached, because the entries of such a partition could look missing.
+    # Claims may skip missing positions up to this one. The worker copies `settled` here after checking that no
+    # partition is being attached, because the entries of such a partition could look missing.
     passable: int = 0
-    # (last issued position, transaction id) pairs, oldest first.
+    # The observations that are not proven yet, as (last issued position, transaction id) pairs, oldest first.
     observations: list[tuple[int, int]] = field(default_factory=list)
 
     def observe(self, head: int, xid: int) -> None:
@@ -61,7 +62,8 @@ class Fence:
         """
         Advance `settled` over the positions whose transactions must have ended, given a snapshot's `xmin`.
 
-        An observation is a (last issued position, transaction id) pair. It counts once its id is at or below `xmin`.
+        An observation is a (last issued position, transaction id) pair. Once that id is at or below `xmin`, all
+        transactions up to that position have ended.
 
         `stored` holds further (head, xid) observations, which any worker may have saved in the cursor.
         """
@@ -86,9 +88,9 @@ def check_session() -> str:
     """
     Return the server's system identifier, or raise ConsumeRefused if this connection cannot consume streams.
 
-    A consumer must be able to tell that a missing position will never be committed. Only the primary can tell that. It
-    also takes a transaction id assigned after the stream's last position was read, so the connection must not be inside
-    a transaction.
+    A consumer must be able to tell that a missing position will never be committed. That is only possible on the
+    primary. The consumer also needs a transaction id that is assigned after it has read the stream's last position, so
+    the connection must not be inside a transaction.
     """
     connection = connections[database()]
     if connection.in_atomic_block or not connection.get_autocommit():

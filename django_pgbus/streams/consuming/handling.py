@@ -1,11 +1,12 @@
 """
 Run a group's handler over a leased range of entries, or over a backlog (the postponed entries of one key).
 
-A failure never stops the rest of the range. If a batch fails, its entries are tried one at a time, and each entry that
-still fails becomes a retry entry, a row that is retried separately.
+A range is a run of consecutive entries that a worker claims together. A failure never stops the rest of the range. If a
+batch fails, its entries are tried one at a time, and each entry that still fails becomes a retry entry, a row that is
+retried separately.
 
-A transactional handler runs in the transaction that ends the range. The last statement of that transaction checks the
-lease. If the worker has lost the lease, everything that the handler wrote is rolled back.
+A transactional handler runs in the same transaction that marks the range as handled. The last statement of that
+transaction checks the lease. If the worker has lost the lease, everything that the handler wrote is rolled back.
 """
 
 from __future__ import annotations
@@ -49,8 +50,8 @@ from django_pgbus.tasks.execution import backoff
 
 # How many times a transaction is repeated after PostgreSQL aborts it because of a conflict with another transaction.
 MAX_CONFLICT_RETRIES: Final = 3
-# How many seconds a worker waits for another worker to finish earlier entries that have the same keys as its entries.
-# After that, the blocked entries are postponed and retried separately.
+# How many seconds a worker waits when its entries are blocked by earlier entries with the same keys, which another
+# worker is handling. After that, the blocked entries are postponed and retried separately.
 KEY_WAIT_SECONDS: Final = 2.0
 
 
@@ -192,8 +193,8 @@ class HandlerRun:
                     if savepoints:
                         _check_not_broken()
                     # Check deferred constraints after each entry, to find the entry that made an earlier commit fail.
-                    # This is not done otherwise, because check_constraints() leaves all deferrable constraints
-                    # deferred.
+                    # The check is skipped until a commit has failed, because check_constraints() leaves all deferrable
+                    # constraints deferred.
                     if savepoints and self.failed_at_commit:
                         connections[database()].check_constraints()
             except TaskSuperseded as error:
@@ -296,10 +297,10 @@ def _handle_in_key_order(run: HandlerRun, entries: list[Entry]) -> None:
 
 def _stop_before(run: HandlerRun, later: Sequence[Entry]) -> None:
     """
-    Stop the range at its first unstarted entry, and leave the rest to another worker.
+    Stop before the first entry that has not been started, and leave the remaining entries to another worker.
 
-    Entries above that position that were already handled will be handled again. Key order is preserved, because the
-    entries of one key were either all started or all still waiting.
+    If some later entries were already handled, they will be handled again. Key order is preserved, because the entries
+    of one key were either all started or all still waiting.
     """
     positions = [entry.position for entry in later] + ([run.stopped_at] if run.stopped_at is not None else [])
     run.stopped_at = min(positions, default=run.stopped_at)

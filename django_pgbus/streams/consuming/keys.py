@@ -37,8 +37,9 @@ def blocked(group: GroupId, low: int, keys: Iterable[str], *, first: int) -> Blo
     """
     Return which of these ordering keys have an unfinished entry before the leased range that starts after `low`.
 
-    `first` is the position of the range's first entry. Retry entries are compared with `first`, not `low`, because a
-    rewind can keep dead letters between the two whose entries retention has removed from the stream.
+    `first` is the position of the range's first entry. Entries that await a retry are compared with `first`, not `low`,
+    because dead letters can lie between those two positions. That happens after a rewind, which keeps a dead letter if
+    retention has already removed its entry from the stream.
     """
     found = BlockedKeys()
     if wanted := sorted(set(keys)):

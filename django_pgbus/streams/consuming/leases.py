@@ -1,8 +1,8 @@
 """
 Claim, renew, reclaim and commit ranges of stream entries.
 
-A range covers the positions (low, high] and is leased under a token. The worker generates the token before it claims,
-so it can look the lease up if the reply is lost with the connection.
+A range is a run of consecutive entries, at the positions (low, high], that a worker leases under a random token. The
+worker generates the token before it claims, so it can look the lease up if the reply is lost with the connection.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class StreamLease:
     """
     The base class for what a worker leases under a random token.
 
-    That is a range of stream positions, one entry to retry, or the postponed entries of one key.
+    A lease covers a range of stream positions, one entry to retry, or the postponed entries of one key.
 
     The same rules apply to all three:
 
@@ -180,9 +180,10 @@ def claim(
     """
     Claim the next entries of a group, and delete the lease of the finished range `done`, in one statement.
 
-    `low` is the cursor position that the worker last saw. `fence` is updated with what the statement learns about the
-    stream. The claim must be the first statement of its transaction. Pass `is_first=True` if you have just opened one.
-    Inside any other transaction, this raises ConsumeRefused. Locks: stream_cursors, stream_leases.
+    `low` is the cursor position that the worker last saw. `fence` is the worker's record of which positions can no
+    longer be committed, and is updated from the statement's result. The claim must be the first statement of its
+    transaction. Pass `is_first=True` if you have just opened one. Inside any other transaction, this raises
+    ConsumeRefused. Locks: stream_cursors, stream_leases.
     """
     if not is_first and not in_autocommit():
         raise ConsumeRefused(
@@ -274,11 +275,11 @@ def _unrouted(group: GroupId, low: int, high: int, rows: list[Row]) -> list[Row]
 
 def settle(held: StreamLease, write: Callable[[], bool], *, dead: Sequence[int] = ()) -> bool:
     """
-    End a lease by calling `write`, and return whether the outcome is stored. Call this again after a lost connection.
+    Store a handler's outcome and end its lease by calling `write`. Return whether the outcome is stored.
 
-    A repeated write finds no lease if the first write was committed, but also if the lease was lost. The first write is
-    assumed to have committed unless the tables show otherwise: part of the lease still exists, or one of the positions
-    in `dead` has no dead letter.
+    If the connection is lost, call this again. The second write may then find no lease, for one of two reasons: the
+    first write was committed, or the lease was lost. The first write is assumed to have committed unless the tables
+    show otherwise: part of the lease still exists, or one of the positions in `dead` has no dead letter.
     """
     was_sent, held.in_doubt = held.in_doubt, True
     if write():

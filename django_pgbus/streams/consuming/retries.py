@@ -1,10 +1,10 @@
 """
 Run the handler for a retry entry (a stream entry that failed or was postponed), and store the outcome.
 
-Later entries that wait for it because they have the same key may be handled in the same run.
+Later entries with the same key wait for the retry entry, and may be handled in the same run.
 
-The lease rules are the same as for a range (see `leases.StreamLease`). Unlike for a range, the thread that ran the handler
-also stores the outcome.
+The lease rules are the same as for a range of new entries (see `leases.StreamLease`). One difference is that here the
+thread that ran the handler also stores the outcome.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
     """
     Run the handler for one retry entry, store the outcome and return it.
 
-    If the entry has never been attempted, the entries waiting behind it for the same key are handled in the same run,
-    because a busy key would never catch up one entry at a time. The result is then a `RangeOutcome`, as for a range.
-    Otherwise it is a `RetryOutcome`.
+    If the entry has never been attempted, the later entries with the same key are handled in the same run. Handling
+    them one at a time would be too slow to catch up with a busy key. The result is a `RangeOutcome` if entries were
+    handled together, and a `RetryOutcome` otherwise.
     """
     if retry.is_lost:
         return RetryOutcome.LOST

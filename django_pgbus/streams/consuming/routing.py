@@ -59,9 +59,10 @@ def route(consumer: Consumer, group: GroupId, fence: Fence, low: int, *, system:
 
 def route_claimed(consumer: Consumer, group: GroupId, *, worker: uuid.UUID, lease: float) -> bool:
     """
-    Route work left over from before the group had `route_to`: one expired range, and the retry entries that are due.
+    Enqueue jobs for entries that were left unfinished before the group had `route_to`.
 
-    Return whether there was any. Locks: stream_leases (skipping), stream_exceptions (skipping).
+    One call takes one range of entries whose lease has expired, and the entries that are due for a retry. Return
+    whether any were found. Locks: stream_leases (skipping), stream_exceptions (skipping).
     """
     with transaction.atomic(using=database()):
         held = leases.reclaim(group, worker=worker, lease=lease, token=uuid.uuid4())
@@ -88,7 +89,8 @@ def route_in_transaction(
     """
     Like `route()`, but inside the caller's transaction.
 
-    The caller must make sure that `fence` stays valid, normally by opening the transaction just before this call.
+    `fence` records which missing positions can no longer be committed. The caller must make sure that this record stays
+    valid, normally by opening the transaction just before this call.
     """
     # Use the stream's last position as read before this transaction. Gap detection (fence.py) pairs it with this
     # transaction's id, and is only correct if the position was read before the id was assigned.
@@ -105,7 +107,7 @@ def route_in_transaction(
     )
     seen, xmin, xid = json.loads(header)
     # Work out which missing positions can no longer be committed, using the xmin of the snapshot that returned `rows`.
-    # Another worker's result could rest on a newer snapshot, with entries that `rows` lacks.
+    # Do not use another worker's result: it could come from a newer snapshot, which has entries that `rows` lacks.
     fence.prove(xmin, (cursor.pending_head, cursor.pending_xid))
     unrouted = [row for row in rows if not row[3]]
     end = upper
@@ -140,7 +142,7 @@ def route_in_transaction(
 
 
 def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
-    """Return the last position, at most `end`, up to which no position after the cursor (`mark`) is missing."""
+    """Return how far the positions after the cursor (`mark`) continue without a gap. The result is at most `end`."""
     for position in positions:
         if position != mark + 1 or position > end:
             break

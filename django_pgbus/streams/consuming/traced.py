@@ -1,4 +1,4 @@
-"""Report the handling of a range or a retry entry to the tracing hooks. Stream entries carry no trace headers."""
+"""Report the handling of new and retried stream entries to the tracing hooks. Entries carry no trace headers."""
 
 from __future__ import annotations
 

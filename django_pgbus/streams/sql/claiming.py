@@ -24,10 +24,10 @@ SERVER = Statement(
     """
 )
 # Polls all groups of a worker process in one statement. It writes nothing and takes no transaction id.
-# `head` is the last position that the sequence issued, committed or not, or 0 if it was never used. It keeps its value
-# when retention empties the stream. The worker compares the snapshot's `xmin` with the (head, transaction id) pairs
-# that it saved earlier, and with the pair in the cursor's `pending_head` and `pending_xid`, to learn which missing
-# positions can no longer be committed.
+# `head` is the last position that the sequence issued, committed or not, or 0 if the sequence was never used. `head`
+# keeps its value when retention empties the stream. The worker uses the snapshot's `xmin` to learn which missing
+# positions can no longer be committed. It compares `xmin` with the (head, transaction id) pairs that it saved earlier,
+# and with the pair in the cursor's `pending_head` and `pending_xid`.
 PROBE = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, cursors.claimed, cursors.committed, cursors.settled_head, cursors.epoch,
@@ -72,8 +72,8 @@ NEXT_ENTRY_EXISTS = LogStatement(
 )
 # Whether another session may be attaching a partition right now. PostgreSQL first makes the commit visible, then tells
 # other sessions about the new partition, and only then releases its lock on the table. A query planned in between
-# misses that partition, and would mistake its entries for gaps. So a worker runs this check after it has learned that
-# the transactions of some positions have ended, and before it sends a claim that may skip the missing ones among them.
+# misses that partition, and would mistake its entries for gaps. A worker therefore first learns that the transactions
+# of some missing positions have ended, then runs this check, and only then sends a claim that may skip those positions.
 IS_REPARTITIONED = LogStatement(
     sql="""
     SELECT EXISTS (
@@ -89,16 +89,16 @@ IS_REPARTITIONED = LogStatement(
 # Claims the next range of entries for a group, and deletes the lease of the finished range `done`.
 # - It must be the first statement of its transaction. Its transaction id is then newer than `head`, which an earlier
 #   statement read, as gap detection requires (see consuming/fence.py).
-# - `settled` is the position up to which the worker already knew that all appends have ended. A higher value that
-#   another worker stored in the cursor must not be used: after waiting for the lock, this statement sees the newest
-#   version of the cursor, but still sees the entries through its older snapshot.
+# - `settled` is the position up to which the worker already knew that all appends have ended. Another worker may have
+#   stored a higher value in the cursor, but the claim must not use that value: after waiting for the lock, this
+#   statement sees the newest version of the cursor, but still sees the entries through its older snapshot.
 # - `position - claimed > 0` is written this way to prevent partition pruning at run time. PostgreSQL 18 can wrongly
 #   prune partitions that have entries if the cursor changed while the claim waited for it.
 # - `low` and `upper` prune the scan to one or two partitions before it starts. If the cursor is outside these bounds,
 #   nothing is claimed and the worker probes again.
 # - Only the leased entries, those up to `high`, are returned.
 # - The row with position 0 carries metadata, not an entry. Its last value is true if some of the entries may already
-#   have been routed to queues. That includes the case that the cursor changed after the snapshot was taken, because a
+#   have been routed to queues. The value is also true if the cursor changed after the snapshot was taken, because a
 #   routing worker may then have committed rows that only a later statement can see.
 CLAIM = LogStatement(
     sql="""

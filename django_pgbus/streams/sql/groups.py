@@ -62,7 +62,8 @@ LOCK_CURSOR = Statement(
 )
 # A rewind runs DROP_LEASES, DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the lock order.
 # This statement deletes the leases above `position`. Leases below it are unfinished work and continue. A lease that
-# spans `position` is cut there, expired and given a new token, so that any worker can reclaim its lower part.
+# spans `position` is shortened to end there. It also expires and gets a new token, so that any worker can take over its
+# remaining entries.
 DROP_LEASES = Statement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -97,8 +98,9 @@ DROP_KEYS = Statement(
     """,
     locks=("stream_keys",),
 )
-# For a rewind, deletes the failed and postponed entries above `position`. A dead letter, even one that was made ready
-# to run again, is kept if retention has removed its entry from the stream, because it holds the only copy.
+# For a rewind, deletes the failed and postponed entries above `position`. A dead letter is kept if retention has
+# removed its entry from the stream, because the dead letter then holds the only copy. That also applies to a dead
+# letter that was made ready to run again.
 DROP_RETRY_ENTRIES = LogStatement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -170,7 +172,8 @@ COMPUTE_COMMITTED = Statement(
     """
 )
 # Writes the result of COMPUTE_COMMITTED, unless the group was rewound or the server changed in between. It also deletes
-# the rows of pgbus_stream_routed that `committed` has passed, which remain after `route_to` is removed from a group.
+# the rows of pgbus_stream_routed that `committed` has passed. Such rows are left over when `route_to` is removed from a
+# group.
 RAISE_COMMITTED = Statement(
     sql="""
     WITH known AS MATERIALIZED (

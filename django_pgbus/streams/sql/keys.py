@@ -39,10 +39,11 @@ BLOCKED_KEYS = Statement(
           )
     """
 )
-# Checks that a claimed retry entry may run. A redrive makes a dead letter ready again while later entries with its key
-# may already be running. So every entry with a key runs this check after its claim has committed. If two were claimed
-# at the same time, the second one to check sees the other. A redriven entry (recognized by its payload) also waits for
-# the ranges that existed at its first check. Ranges claimed after that see the entry and wait for it.
+# Checks that a claimed retry entry may run. An operator can redrive a dead letter (make it ready to run again) while
+# later entries with the same key are already running. So a worker runs this check for every retry entry that has a key,
+# after the claim has committed. If two workers claimed entries of one key at the same time, the second worker to check
+# sees the other's claim. A redriven entry, whose row holds a copy of the payload, also waits for the ranges of entries
+# that were leased when it was first checked. Workers that lease a range later see the redriven entry and wait for it.
 MAY_RUN_NOW = Statement(
     sql="""
     WITH noted AS (

@@ -119,9 +119,9 @@ COUNT_DEAD = Statement(
       AND (status = 'dead') IS TRUE -- keeps the planner from using the status index
     """
 )
-# Ends a range: deletes its lease and stores its failures as retry entries. If no lease has this token, the worker has
-# lost the range and nothing is written. A failure that comes with a payload becomes a dead letter. It keeps that copy
-# of the entry, so it does not hold back retention.
+# Marks a range of entries as handled: deletes its lease and stores the failed entries for retry. If no lease has this
+# token, the worker has lost the range and nothing is written. A failure that is passed with a payload becomes a dead
+# letter. The dead letter stores that payload, so retention may remove the original entry.
 COMMIT = Statement(
     sql="""
     WITH lease AS (
@@ -149,9 +149,10 @@ COMMIT = Statement(
     """,
     locks=("stream_leases", "stream_keys"),
 )
-# Releases the unhandled rest of a range, so that any worker can reclaim it at once. The range did not fail, so
-# `reclaims`, which counts takeovers to detect crashes, is lowered to cancel out the next one. The token is replaced by
-# a random one, so repeating this statement after a lost reply does not store the failures twice.
+# Releases the unhandled rest of a range, so that any worker can reclaim it at once. `reclaims` counts takeovers in
+# order to detect crashes. This release is not a crash, so the statement lowers `reclaims` to make up for the takeover
+# that follows. The token is replaced by a random one, so repeating this statement after a lost reply does not store the
+# failures twice.
 REQUEUE_RANGE = Statement(
     sql="""
     WITH lease AS (

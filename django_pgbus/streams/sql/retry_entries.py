@@ -3,9 +3,9 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# Claims retry entries that are due. An entry with a key is claimed only if it is the first of its key and no lower
-# leased range has that key. The subquery `earlier` is written so that only the key index can serve it. With another
-# index, it would scan all of the group's retry entries for each candidate.
+# Claims retry entries that are due. An entry with a key is claimed only if no earlier entry with that key awaits a
+# retry or is in a range that a worker has leased. The subquery `earlier` is written so that the planner can only use
+# the index on the key. With another index, the subquery would scan all of the group's retry entries for each candidate.
 CLAIM_RETRY_ENTRIES = Statement(
     sql="""
     WITH due AS MATERIALIZED (

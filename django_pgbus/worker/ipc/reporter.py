@@ -21,7 +21,8 @@ class Reporter(Loop):
     """
     Tells the supervisor which jobs were claimed, started and ended.
 
-    Claims and ends are sent at once. Starts are collected briefly, and omitted if the job has ended by then.
+    Claimed and ended jobs are reported at once. Started jobs are reported after a short delay, unless they have ended
+    by then.
     """
 
     part = "reporter"
@@ -46,7 +47,7 @@ class Reporter(Loop):
         self._send("claimed", claims)
 
     def started(self, delivery: Delivery) -> None:
-        """Report that a job starts. One that was running during a crash is reported at once, as it may crash again."""
+        """Report that a job starts. If it was running during an earlier crash, report it at once, as it may crash again."""
         if self._reports is None:
             return
         if delivery.level.suspect:

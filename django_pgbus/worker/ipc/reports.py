@@ -6,12 +6,14 @@ The reports list the jobs that the process holds, so that the supervisor can req
     ("claimed", ClaimReport)          sent before any of the jobs starts
     ("ranges", {group: [lease, ...]}) a consumer group's stream leases, sent whenever it gets a new one
     ("started", [id, ...])            sent within 50 ms of the start; for a suspect, before the start
-    ("ended", [id, ...])              sent after the jobs were settled or requeued
+    ("ended", [id, ...])              sent after the jobs' outcomes were stored, or the jobs were requeued
     ("timed_out", fields)             the `TimedOut` job whose hard timeout ends the process (exit code 65)
     ("handler_timed_out", True)       the hard timeout of a stream handler ends the process (exit code 65)
     ("state", {...})                  sent with each heartbeat; see `STATE`
     ("declared", True)                the event subscriptions are written
     ("leaving", code)                 the process is about to exit deliberately
+
+A suspect is a job that was running during an earlier crash.
 
 The reader never blocks, so a worker process that is stopped or killed in the middle of a message cannot keep the
 supervisor from handling signals.
@@ -45,7 +47,7 @@ STATE: Final = {
 # One claimed job: (id, delivery number, whether it was running during an earlier crash, kind of constraint). `HeldJob`
 # explains the fields. It is a plain tuple because that pickles fastest.
 ClaimedJob = tuple[int, int, bool, str | None]
-# Jobs by their `claimed_at`. The jobs of one claim share that value, so it is sent only once.
+# Claimed jobs, grouped by `claimed_at`. The jobs of one claim share that value, so it is sent only once.
 ClaimReport = dict[int | None, list[ClaimedJob]]
 
 HEADER: Final = struct.Struct("!I")

@@ -2,8 +2,8 @@
 The ids of the jobs that are running in a worker process, in memory shared with its supervisor.
 
 Reports through the pipe are delayed, so a job can crash its process before its start is reported. A write to shared
-memory is immediate and survives the crash. The supervisor therefore knows exactly which jobs were running, and marks only
-those as suspects, not the ones that were buffered or had ended.
+memory is immediate and survives the crash. The supervisor therefore knows exactly which jobs were running, and marks
+only those as suspects (possible causes of the crash), not the jobs that were waiting for a thread or had ended.
 """
 
 from __future__ import annotations

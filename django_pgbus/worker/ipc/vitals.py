@@ -81,9 +81,13 @@ class Vitals:
         self._times[_ANSWERED] = time.monotonic()
 
     def renewals(self) -> tuple[float, float]:
-        """Return when the supervisor first and last renewed this process's leases without letting them expire in between."""
-        # Read this value first. The supervisor writes it last, so a read between its two writes never makes a lease look
-        # longer.
+        """
+        Return the times of the first and the last renewal in the supervisor's latest series of lease renewals.
+
+        A series lasts as long as this process's leases do not expire between two renewals.
+        """
+        # `renewed()` writes the first time and then the last. Read them in the opposite order, so that a read between the
+        # two writes never makes a lease look longer than it is.
         last = self._times[_LAST_RENEWAL]
         return self._times[_FIRST_RENEWAL], last
 
@@ -99,7 +103,7 @@ class Vitals:
         return {HardLimit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
 
     def renewed(self, sent: float, committed: float, lease: float) -> None:
-        """Record that the supervisor renewed the worker's leases. A late renewal counts as the first again."""
+        """Record that the supervisor renewed the worker's leases. If they had expired, this renewal starts a new series."""
         if committed > self._times[_LAST_RENEWAL] + lease:
             self._times[_FIRST_RENEWAL] = committed
         self._times[_LAST_RENEWAL] = sent

@@ -179,7 +179,11 @@ def _reset_tenant(connection: Any) -> None:
 
 
 def _reset_session(connection: Any) -> bool:
-    """Close the cursors that finished jobs left open. Return False if a job changed the session, which must be replaced."""
+    """
+    Close any cursors left open by finished jobs.
+
+    Return False if a job changed the database session, so that the connection must be replaced.
+    """
     if (state := state_of(connection.connection)) is None:
         return True
     if state.cursors and not state.changed:

@@ -132,7 +132,8 @@ def _watch_daemon_flag() -> None:
 
 def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Wrap `Thread.start()` so that the new thread is tracked in the `Scope` of its job, or of the process."""
-    # Assign a daemon thread, or one created outside a job, to the process and not to this job. It may serve other jobs too.
+    # A daemon thread, or a thread created outside a job, may serve other jobs too. Assign it to the process instead of
+    # this job.
     if not getattr(thread, "pgbus_of_job", False):
         scope = of_process()
     run, was_replaced = thread.run, "run" in vars(thread)

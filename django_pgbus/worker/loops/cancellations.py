@@ -10,8 +10,8 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 
-# Notifications can be lost, and never arrive behind a transaction pooler, so the requests are also polled. The sum of
-# these two values is the longest time that a request goes unnoticed.
+# Cancel requests are also polled, because notifications can be lost and do not pass through a transaction pooler. A
+# request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6
 MIN_AGE_SECONDS: Final = 0.2  # Jobs claimed or renewed more recently are not polled, so short jobs cost no statement.
 

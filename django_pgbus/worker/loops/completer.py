@@ -22,11 +22,11 @@ from django_pgbus.worker.loops.counting import Counter
 from django_pgbus.worker.loops.progress import ProgressWriter
 
 COLLECT_SECONDS: Final = 0.003
-WRITE_AT_ONCE_OUTCOMES: Final = 100  # this many outcomes are written without further collecting
+WRITE_AT_ONCE_OUTCOMES: Final = 100  # once this many outcomes are waiting, write them without delay
 MAX_OUTCOMES_PER_WRITE: Final = 500
 # Claiming pauses at this many unwritten outcomes, because all their jobs run again if the process dies.
 MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
-# How often a write is retried after a timeout or a full disk, before a smaller outcome is stored in its place.
+# How many times a write is retried after a timeout or a full disk, before a smaller outcome is stored in its place.
 MAX_WRITE_RETRIES: Final = 20
 
 O = TypeVar("O", Success, Rescheduled, DeadLettered)  # noqa: E741
@@ -35,7 +35,7 @@ Overrides = MutableMapping[Delivery, RunOutcome | None]
 
 
 class Completer(ConnectedLoop):
-    """Writes the outcomes of finished jobs in bulk. One that cannot be written does not affect the others."""
+    """Writes the outcomes of finished jobs in bulk. An outcome that cannot be written does not affect the others."""
 
     part = "completer"
 
@@ -166,8 +166,8 @@ class Completer(ConnectedLoop):
         """
         Store outcomes of one type with `settle`: all at once, or one by one if that fails.
 
-        Report the jobs that this worker no longer held and those that were discarded, and note in `overrides` how the run
-        statistics should count them.
+        Report the jobs whose lease this worker had lost and the jobs that were discarded, and note in `overrides` how
+        the run statistics should count them.
         """
         if not outcomes:
             return
@@ -215,7 +215,7 @@ class Completer(ConnectedLoop):
 
     def _archive_cancelled(self, outcomes: Sequence[HandBack], overrides: Overrides) -> None:
         """
-        Archive cancelled jobs by writing a retry, which the database turns into a discard.
+        Archive cancelled jobs by rescheduling them. The SQL statement sees the cancel request and discards them instead.
 
         A requeue would do the same, but it skips a locked row, and the job would then stay until its lease expires.
         """

@@ -66,8 +66,8 @@ class ConnectedLoop(Loop):
         """
         Return why this loop is not working, or None if it is healthy.
 
-        A long-running statement counts as a problem, except in the loop that runs the maintenance sweeps, which delays no
-        job.
+        A long-running statement counts as a problem, except in the loop that runs the maintenance sweeps, because no
+        job waits for that loop.
         """
         answers = getattr(self._connection, "pgbus_answers", None)
         if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":

@@ -40,7 +40,7 @@ class Counter:
         self.flush_requested = False  # set at shutdown, to write without waiting
 
     def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
-        """Count each outcome by its type, unless `overrides` has an entry for its job. None there means "do not count"."""
+        """Count each outcome by its type, or as `overrides` says for its job. A job that maps to None is not counted."""
         if not self._tally:
             self._due = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add

@@ -9,7 +9,8 @@ from typing import Final
 from django_pgbus.tasks.execution.timeouts import LeasedWork, TimeoutWatch
 from django_pgbus.worker.loops.base import Loop
 
-# If this loop wakes up this much too late, the whole process was stalled: a C call held the GIL, or it was suspended.
+# If the loop wakes up late by this many seconds, the whole process was stalled: either a C call held the GIL or the
+# process was suspended.
 STALLED_AFTER_SECONDS: Final = 1.0
 
 

@@ -27,7 +27,7 @@ class FastPoll:
         self._until = 0.0
         self._claim_started_at = 0.0
         self._latest: list[Delivery] = []  # the jobs of the last claim that was not empty
-        self._found = False  # a claim of this round returned jobs
+        self._found = False  # whether a claim in this round returned jobs
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
         self._busy_seconds = 0.0
 
@@ -37,7 +37,7 @@ class FastPoll:
 
     @property
     def is_open(self) -> bool:
-        """Return True until a claim starts at least FAST_POLL_SECONDS after the last notification."""
+        """Return whether to keep claiming: True until a claim has started after the end of the fast-poll window."""
         return self._claim_started_at < self._until
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:

@@ -43,8 +43,8 @@ MAX_JOBS_PER_CLAIM: Final = 200
 POLL_AFTER_MOVE_SECONDS: Final = 0.05  # delay of the next poll after due jobs were moved
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 STALL_CHECK_SECONDS: Final = 0.005  # between checks for buffered jobs that are stuck behind a long job
-# How long to keep claiming from a level (a queue and priority) that a notification named but the levels table does not
-# list. Producers write that table's row at least once a minute.
+# A notification can name a queue and priority that has no row in `pgbus_levels`. The loop keeps claiming from that
+# queue and priority for this long. Producers write the row at least once a minute.
 LEVEL_TTL_SECONDS: Final = 120.0
 
 
@@ -171,7 +171,9 @@ class FetchLoop(ConnectedLoop):
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
-                self._to_requeue += self._paced.take()  # First, so that the timer cannot refill the buffers.
+                # Take the rate-limited jobs first, so that their timer cannot refill the buffers that are emptied
+                # below.
+                self._to_requeue += self._paced.take()
                 self._next_requeue = 0.0
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
                 self._requeue(self._contended.all())
@@ -251,8 +253,8 @@ class FetchLoop(ConnectedLoop):
                 claimed, deliveries = self._take(group, group.suspects, 1)
                 if claimed:
                     suspects_wait = True  # More suspects (jobs that were running during a crash) may be queued.
-                # Allow only one suspect (a job that was running during a crash) at a time. One that is still waiting for a
-                # row lock counts too, because it will run later.
+                # Allow only one suspect at a time. A suspect that is still waiting for a row lock counts too, because
+                # it will run later.
                 if claimed and (suspect := deliveries[0] if deliveries else self._contended.newest_if_suspect()):
                     self._suspects.on_claimed(suspect)
                     capacity -= 1
@@ -380,8 +382,9 @@ class FetchLoop(ConnectedLoop):
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
         nothing = not changed and self._nothing_in(polled) and self._next_due > now
-        # Report "no work left" only if this poll also searched for jobs that claims had skipped (`looked`), and any jobs
-        # leased by a claim whose reply was lost have expired. Only that search finds such jobs.
+        # Two more conditions apply before reporting "no work left". This poll must have searched for jobs that claims
+        # had skipped (`looked`), since nothing else finds them. And if the reply to a claim was lost, the leases that
+        # the claim may have taken must have expired.
         self._found_nothing = nothing_held and nothing and polled.looked and began > self._in_doubt_until
         self._claim_in_progress = False
         if self._found_nothing:
@@ -404,7 +407,7 @@ class FetchLoop(ConnectedLoop):
         signals.server_changed.send_robust(sender=type(self))
 
     def _recently_notified(self, polled: PollResult, now: float) -> dict[Level, bool]:
-        """Return the recently notified levels (queue and priority), whose rows may be deleted or not written yet."""
+        """Return the queues and priorities from recent notifications. They may have no row in `pgbus_levels` right now."""
         self._notified_levels = {level: until for level, until in self._notified_levels.items() if until > now}
         return {level: level.queue in polled.paused for level in self._notified_levels if level in self._levels}
 

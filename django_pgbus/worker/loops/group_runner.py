@@ -98,7 +98,8 @@ class GroupRunner:
         self.claimed_retries_last = False  # the last claim took entries to retry, not new entries
         # True if the entries that are due for a retry must wait for earlier ones with the same ordering key.
         self._waits_for_keys = False
-        # Ordering keys whose retried entry has finished since the last search, so that their next entry can be claimed.
+        # The ordering keys for which a retry has finished since the last search. The next entry with each of these keys
+        # can now be claimed.
         self._freed_keys: set[str] = set()
         self._next_full_search = 0.0  # when retry entries may next be searched from the start
         # The position at which the last search for entries to retry hit its row limit, or 0 if it reached the end.
@@ -145,8 +146,8 @@ class GroupRunner:
             self._held.add(item.lease)
             self._waiting += 1
         proxy_renewals.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
-        # If the lease has already expired, mark it as lost. The supervisor has only now been told about it, so it cannot
-        # have renewed it on this process's behalf.
+        # If the lease has already expired, mark it as lost. The supervisor cannot have renewed the lease on this
+        # process's behalf, because the lease has only just been reported to the supervisor.
         if time.monotonic() - item.lease.confirmed_at > item.lease.lasts:
             item.lease.superseded = True
         self._items.put(item)
@@ -203,7 +204,7 @@ class GroupRunner:
             self.fence.forget()
 
     def gap_probe_interval(self, now: float) -> float:
-        """Return the seconds until the uncommitted entry blocking this group is rechecked, or infinity if there is none."""
+        """Return the seconds between checks of the missing position that blocks this group, or infinity if none does."""
         if self._blocked_since is None:
             return float("inf")
         shortest, longest = GAP_PROBE_BOUNDS_SECONDS
@@ -244,9 +245,10 @@ class GroupRunner:
         """
         Claim the stream entries that are due for a retry. `sent` is the current monotonic time.
 
-        A search from the start is slow if it has to skip many entries that wait behind one ordering key, so a slow search
-        is not repeated for a while. Until then, claims continue from where that search stopped. Once they reach the end,
-        they check only the keys whose entries have just been handled.
+        A full search is slow if it has to skip many entries that wait for an earlier entry with the same ordering key.
+        After a slow search, the next full search is delayed. In the meantime, each claim continues from where the last
+        search stopped. After reaching the last retry entry, claims check only the keys whose entries have just been
+        handled.
         """
         assert self.group is not None
         self.due_at = sent + poll_seconds
@@ -286,7 +288,7 @@ class GroupRunner:
         self.due_at = 0.0
 
     def on_range_split(self) -> None:
-        """Search for entries to retry in the next round, because a crashing batch was split into single entries."""
+        """Search for entries to retry in the next round, because a batch that kept crashing its worker was split up."""
         self.due_at, self._waits_for_keys = 0.0, False
 
     def on_retries_routed(self, *, found: bool, next_at: float) -> None:

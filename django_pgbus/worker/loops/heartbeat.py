@@ -120,7 +120,7 @@ class HeartbeatLoop(ConnectedLoop):
         if self.alive and time.monotonic() - self._last_heartbeat_at > self._plan.lease:
             self.alive = False
             self._on_unresponsive()
-            # Wake the heartbeat thread. If it has only just recovered, its next heartbeat sets `alive` again.
+            # Wake the heartbeat thread. If that thread has just recovered, its next heartbeat sets `alive` again.
             self.wake()
         self._expire_unconfirmed()
         return self._plan.beat / 10

@@ -25,9 +25,9 @@ class Outage:
         """
         Record that `loop` has lost its connection, and send `database_lost` if it is the first loop to do so.
 
-        A loop that was idle may notice an outage only after it is over. So if the lost connection is older than the
-        previous outage, no new outage is reported, unless the connection hung without replying and thereby delayed the
-        loop.
+        A loop that was idle may notice an outage only after it is over. So no new outage is reported for a connection
+        that was opened before the previous outage began. The exception is a connection that hung without replying,
+        because the hang has delayed the loop.
         """
         with self._lock:
             unanswered = isinstance(error.__cause__ or error, NoAnswer)

@@ -1,4 +1,8 @@
-"""The fetch loop's part in rate limits: release waiting jobs on time, and hold claimed jobs until their start time."""
+"""
+The fetch loop's part in rate limits: release waiting jobs on time, and hold claimed jobs until their start time.
+
+A job that exceeds its rate limit waits outside its queue. To release the job is to move it back to the queue.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,13 @@ from django_pgbus.tasks import constraints, lifecycle
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-MIN_RELEASE_SECONDS: Final = 0.02  # between two releases, because a due key may be locked by another process
+# The minimum time between two releases. A rate limit key that is locked by another process stays due, and would
+# otherwise be retried in a tight loop.
+MIN_RELEASE_SECONDS: Final = 0.02
 TIMER_IDLE_SECONDS: Final = 1.0
-CAPACITY_REPORT_SECONDS: Final = 0.05  # between two reports that reserved capacity may be free again
+# The minimum time between two calls of `on_capacity`, which tells the fetch loop that it may be able to claim more
+# jobs.
+CAPACITY_REPORT_SECONDS: Final = 0.05
 
 
 class PacedJobs:
@@ -37,12 +45,20 @@ class PacedJobs:
         self._next_release = min(self._next_release, time.monotonic() + seconds)
 
     def on_parked(self, deliveries: Sequence[Delivery]) -> None:
-        """Look for the next release now if this process has parked rate-limited jobs. No other process knows of them."""
+        """
+        Schedule a release at once if any of these jobs, which were just set aside to wait, has a rate limit.
+
+        This process must do that itself, because no other process knows that the jobs are waiting.
+        """
         if any(constraints.readable(delivery.constraints).rate for delivery in deliveries):
             self.release_in(0.0)
 
     def release_if_due(self) -> None:
-        """Queue the waiting jobs whose tokens are due soon, if it is time. After an error, the next poll plans a retry."""
+        """
+        If a release is due, queue the waiting jobs that their rate limit will soon allow to start.
+
+        If this fails, the next poll schedules another release.
+        """
         if time.monotonic() >= self._next_release:
             self._next_release = float("inf")
             self.release_in(max(MIN_RELEASE_SECONDS, lifecycle.release_due()))

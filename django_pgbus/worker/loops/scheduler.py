@@ -38,7 +38,7 @@ class Scheduler(ConnectedLoop):
         self._version = CodeVersion(schedules_in_code, lease_seconds=plan.lease)
         self._firer = Firer(self._version.fingerprint)
         self._table_has_rows: bool | None = None  # whether any schedule exists; None until the first heartbeat
-        self._notified = False  # a schedule change was notified since the last heartbeat
+        self._notified = False  # whether a notification of a schedule change has arrived since the last heartbeat
         self._next_sync = 0.0
         self._has_connected = False
         self._may_roll_back_at = 0.0
@@ -78,8 +78,8 @@ class Scheduler(ConnectedLoop):
     def connected(self) -> None:
         """Make the planner prefer indexes, and have the next step write this code's schedules before it enqueues any."""
         IN_INDEX_ORDER.hold()
-        # After a reconnect, wait one lease period before overwriting schedules that newer code wrote. Its workers may still
-        # be reconnecting too.
+        # After a reconnect, wait one lease period before overwriting schedules that were written by newer code. The
+        # workers that run the newer code may still be reconnecting.
         if self._has_connected:
             self._may_roll_back_at = time.monotonic() + self._plan.lease
         self._has_connected, self._next_sync = True, 0.0
@@ -94,7 +94,8 @@ class Scheduler(ConnectedLoop):
         if due_at is not None and due_at <= now:
             if self._fire():
                 return 0.0
-            # Another transaction has locked the due rows. Check again in case it rolls back, less often the longer it lasts.
+            # Another transaction has locked the due rows. Check again later, in case that transaction rolls back. The
+            # longer the rows stay locked, the longer the wait between checks.
             wait = min(wait, max(MIN_WAIT_WHEN_LOCKED_SECONDS, (now - due_at).total_seconds()))
             now, due_at = self._firer.next_due(after=now)
         if due_at is not None:

@@ -44,8 +44,8 @@ class StreamClaimer:
         """
         Claim the next range of consecutive entries and queue it for the handler. Return whether the group's position moved.
 
-        Without ordering keys, the same statement commits the previously handled range. With them, the claim's transaction
-        also reserves the keys of the new entries.
+        If the group has no `key` function, the same statement marks the previous range as handled. If it has one, the
+        claim's transaction also reserves the keys of the new entries.
         """
         assert runner.group is not None
         done = runner.done[0] if runner.done and runner.consumer.key is None else None
@@ -98,7 +98,7 @@ class StreamClaimer:
         )
 
     def find_lost_claim(self, runner: GroupRunner) -> None:
-        """If the connection was lost during a claim that did commit, queue its entries for the handler."""
+        """Check whether a claim committed although its reply was lost. If so, queue the claimed entries for the handler."""
         if runner.pending_token is None or runner.group is None:
             return
         found = leases.find(runner.group, runner.pending_token)

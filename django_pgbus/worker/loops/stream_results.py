@@ -66,12 +66,16 @@ class ResultWriter:
         handled: handling.RangeOutcome | RetryOutcome | None,
         seconds: float,
     ) -> None:
-        """Report the outcome of a retried entry, or of those waiting behind it. The handler thread has stored it."""
+        """
+        Report the outcome of a retried entry, and of any later entries with the same key that were handled with it.
+
+        The handler thread has already stored the outcome.
+        """
         if isinstance(handled, handling.RangeOutcome):
             lost, unknown = handled.lost, handled.unknown
         else:
             lost, unknown = handled == RetryOutcome.LOST, handled == RetryOutcome.UNKNOWN
-        # Release the entries that were not handled now, instead of waiting for their lease to expire.
+        # Release the unhandled entries at once, instead of waiting for their lease to expire.
         if lost or unknown:
             retry_entries.release(lease)
         self._shared.release(runner, lease, ended=not lost)

@@ -39,7 +39,7 @@ class StreamLoopState:
         self.next_progress_write = min(self.next_progress_write, now + PROGRESS_WRITE_SECONDS)
 
     def start_lease(self, lease: StreamLease, sent: float) -> None:
-        """Record that the lease period began at `sent`, the monotonic time at which its claim was sent."""
+        """Record that a lease began at `sent`, the monotonic time at which the claim was sent."""
         lease.confirmed_at, lease.lasts = sent, self.plan.lease
 
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
@@ -56,7 +56,7 @@ class StreamLoopState:
         self.idle = False
 
     def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
-        """Stop tracking a lease. `ended=False` means that it was lost before the commit, and sends `range_lost`."""
+        """Stop tracking a lease. If it was lost before the commit (`ended=False`), send the `range_lost` signal."""
         runner.drop(lease)
         if not ended:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))

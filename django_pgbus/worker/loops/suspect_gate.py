@@ -23,7 +23,11 @@ class SuspectGate:
         self._current: Delivery | None = None
 
     def may_claim(self) -> bool:
-        """Return whether to claim a job that a crash interrupted. The previous one must have ended or run for a lease."""
+        """
+        Return whether to claim the next suspect (a job that was running during a crash).
+
+        The previous suspect must have ended, or have been running for a whole lease period.
+        """
         return self.waiting and not self._is_occupied()
 
     def on_claimed(self, suspect: Delivery) -> None:

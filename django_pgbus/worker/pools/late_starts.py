@@ -1,4 +1,4 @@
-"""Replace the token of a rate-limited job that got its thread too late."""
+"""Give a rate-limited job a new start time if it missed the first one while waiting for a thread."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from django_pgbus.tasks.execution.reporting import report_error
 
 def replace_missed_token(delivery: Delivery) -> None:
     """
-    If the job has missed its start time, take a new token and sleep until it is due, less than half a second.
+    If the job has missed its start time, get a new one from the rate limit and sleep until then (under half a second).
 
-    Requeueing would not help on a worker whose threads are always busy, because the job would be late again. If no token
-    is due soon, the job keeps its missed start time and the executor hands it back.
+    Requeueing would not help on a worker whose threads are always busy, because the job would be late again. If the
+    rate limit allows no start that soon, the job keeps its missed start time and the executor requeues it.
     """
     if delivery.start is None:
         return

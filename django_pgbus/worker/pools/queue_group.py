@@ -16,10 +16,11 @@ from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.late_starts import replace_missed_token
 from django_pgbus.worker.pools.threads import ThreadPool
 
-# Jobs are claimed ahead and wait in a buffer. It holds about this many seconds of work per thread.
+# Jobs are claimed in advance and wait in a buffer. The buffer holds about this many seconds of work per thread.
 BUFFER_SECONDS: Final = 0.1
 BUFFER_STALE_SECONDS: Final = 0.25  # buffered jobs are requeued if none has started for this long
-# Jobs count as short below this average run time, because waking a thread for one costs more than running it.
+# Jobs count as short if their average run time is below this. Waking a thread for such a job costs more than running
+# the job.
 SHORT_JOB_SECONDS: Final = 0.0005
 AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average of run times
 
@@ -189,7 +190,11 @@ class QueueGroup:
         self._ended(outcome)
 
     def _prepare(self, delivery: Delivery) -> JobRun | None:
-        """Return the run of a sync job. Return None after starting an async job or reporting one that cannot run."""
+        """
+        Prepare a sync job and return the prepared run.
+
+        If the job is async, start it and return None. If the job cannot run, report its outcome and return None.
+        """
         prepared: Any = self._executor.prepare(delivery)
         if not isinstance(prepared, JobRun):
             self._ended(prepared)
@@ -214,8 +219,8 @@ class QueueGroup:
         outcome.delivery.ended = True
         self._on_outcome(outcome)
         if outcome.delivery.level.suspect:
-            # This job was a suspect (it was running during an earlier crash). They run one at a time, so the next may now
-            # be claimed.
+            # This job was a suspect (it was running during an earlier crash). Suspects run one at a time, so the next
+            # one may now be claimed.
             self._on_capacity()
         self._notify_if_capacity()
 

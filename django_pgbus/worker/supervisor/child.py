@@ -93,7 +93,11 @@ class Child:
             echoes_of_child.close()
 
     def watched(self, *, reports: bool) -> list[int]:
-        """Return the file descriptors that signal the process's exit, a stack dump or, if `reports` is true, a report."""
+        """
+        Return the file descriptors to watch for the process's exit and stack dumps.
+
+        If `reports` is true, the pipe for its reports is included.
+        """
         watched = [] if self.sentinel_fired else [self.process.sentinel]
         if not self._stacks.closed:
             watched.append(self._stacks.fileno())

@@ -31,7 +31,7 @@ from django_pgbus.worker.loops.counting import count_at_once
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 
-# How often the supervisor tries to requeue the jobs of a worker process that has exited. Connection losses and
+# How many times the supervisor tries to requeue the jobs of a worker process that has exited. Connection losses and
 # transaction conflicts are retried beyond this limit.
 MAX_TRIES: Final = 5
 MAX_BACKOFF_SECONDS: Final = 2.0
@@ -41,7 +41,7 @@ class Repairer(Protocol):
     """The database updates that clean up after an exited worker process. `DatabaseRepairs` implements them."""
 
     def reap(self, held: Sequence[HeldJob]) -> None:
-        """Requeue a crashed process's jobs, marked as possible causes of the crash. Started jobs count an attempt."""
+        """Requeue a crashed process's jobs and mark them as possible causes. Count an attempt for each that had started."""
 
     def hand_back(self, held: Sequence[HeldJob]) -> None:
         """Requeue jobs without counting an attempt."""
@@ -56,7 +56,7 @@ class Repairer(Protocol):
         """Expire the process's leases on stream entries, so that other workers can take them over."""
 
     def unregister_and_promote(self, worker: uuid.UUID) -> None:
-        """Unregister the process, and queue the jobs that wait for concurrency slots or uniqueness keys it had freed."""
+        """Unregister the process. If it had freed concurrency slots or uniqueness keys, queue the jobs waiting for them."""
 
     def rest(self) -> None:
         """Close the database connection. It is reopened when another worker process exits."""
@@ -218,10 +218,10 @@ class DatabaseRepairs:
 
     def unregister_and_promote(self, worker: uuid.UUID) -> None:
         """
-        Unregister the process, and queue the jobs that wait for concurrency slots or uniqueness keys it had freed.
+        Unregister the process. If it had freed concurrency slots or uniqueness keys, queue the jobs waiting for them.
 
-        Unregistering deletes its worker row and its leader role. The waiting jobs cannot be left to the process that
-        leads maintenance, because processes may be crashing faster than a leader is elected.
+        Unregistering deletes its worker row and its leader role. The elected maintenance process cannot be relied on to
+        queue the waiting jobs, because processes may be crashing faster than a leader is elected.
         """
         self._connect()
         sql.RELEASE_LEADERSHIP.count(worker=worker)

@@ -45,7 +45,7 @@ SUSPENDED_AFTER_SECONDS: Final = 5.0
 
 
 class ProcessSlot:
-    """One of the `--processes` positions, with its current worker process and its restart backoff."""
+    """Tracks one of the `--processes` worker processes across restarts: the current process and the restart backoff."""
 
     def __init__(self, name: str) -> None:
         self.name = name
