@@ -202,7 +202,11 @@ def _checked(topic: Any, payload: Any) -> tuple[str, str]:
 
 
 def encode_payload(payload: Any) -> str:
-    """Return the JSON that follows `"payload":` in a stored event, including the "types" member if it needs one."""
+    """
+    Return the JSON that follows `"payload":` in a stored event.
+
+    If the payload has values such as UUIDs or dates, this includes the "types" member that lists them.
+    """
     return encode_typed(payload, "payload", "The payload takes", ',"types":')
 
 

@@ -90,7 +90,11 @@ def decode_event(text: str, *, typed: bool = True) -> tuple[Any, Mapping[str, An
 
 
 def decode_event_leniently(text: str) -> tuple[Any, Mapping[str, Any]]:
-    """Like `decode_event`, but leave typed values as text if they cannot be restored. Never use this to call a handler."""
+    """
+    Like `decode_event`, but leave values such as UUIDs and dates as strings if they cannot be restored.
+
+    Never use this to call a handler.
+    """
     try:
         return decode_event(text)
     except InvalidPayload:

@@ -110,7 +110,7 @@ def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
 
 def take(deliveries: Sequence[Delivery]) -> set[int]:
     """
-    Take claims for handlers that are about to run, and return the ids of the jobs that got their claim.
+    Take the idempotency claims for handlers that are about to run, and return the ids of the jobs that got theirs.
 
     An expired claim is taken over by only one job. If several of the jobs request the same claim, the first gets it.
 

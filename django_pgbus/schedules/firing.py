@@ -66,7 +66,7 @@ class _Due:
     stored: StoredSchedule
     slots: DueSlots
     overlaps: bool  # True if the schedule has overlap="skip" and its previous job is unfinished.
-    outcomes: list[Outcome] = field(default_factory=list)  # one per slot in `to_enqueue`
+    outcomes: list[Outcome] = field(default_factory=list)  # one per run time in `to_enqueue`
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:
@@ -91,7 +91,7 @@ class Firer:
 
     def fire(self, now: datetime | None = None) -> Fired:
         """
-        Fire one batch of due schedules. `now` replaces the database's clock, for tests.
+        Enqueue the jobs of one batch of due schedules. `now` replaces the database's clock, for tests.
 
         Locks: schedules (skipping), then those of an enqueue, for which it waits only briefly.
         """
@@ -168,7 +168,8 @@ class _Batch:
         try:
             task = find_task(target.path)
         except (Exception, SystemExit) as error:
-            # Another worker may have the task, as during a deploy. So the rows stay due, and this process ignores them.
+            # This process cannot import the task, but another worker may be able to, as during a deploy. So the
+            # schedules stay due, and this process ignores them.
             self.unknown_tasks.append(target.path)
             self._record_error(schedules, error, retry_at=None)
             return None
@@ -187,7 +188,8 @@ class _Batch:
             with transaction.atomic(using=database()):
                 outcomes = iter(jobs.enqueue_slots(task, slots))
                 if not only_django_listens(task_enqueued):
-                    # If a receiver violated a deferred constraint, the commit of the whole batch would fail.
+                    # Check deferred constraints now. If a signal receiver violated one, the commit would otherwise fail
+                    # for all schedules in this transaction.
                     connections[database()].check_constraints()
         except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
             # The lost connection may be one that the project's code opened to another database, so check ours.

@@ -65,7 +65,9 @@ def _most_recent(timing: Timing, first: datetime, now: datetime, limit: int) -> 
     slots = [first, *islice(takewhile(lambda slot: slot <= now, timing.slots_after(first)), MAX_COUNTED_SLOTS)]
     if len(slots) <= MAX_COUNTED_SLOTS:
         return slots[-limit:], len(slots)
-    # After a long outage, search a growing window before `now`. cronsim's reverse search is wrong in the repeated hour.
+    # There are too many run times to list, as after a long outage. Find the latest ones by searching forward through a
+    # growing window that ends at `now`. Searching backward is not an option: the cronsim library then returns wrong
+    # times in the hour that repeats when daylight saving time ends.
     window = timedelta(hours=1)
     while len(slots := between(max(first, now - window))) < limit and now - window > first:
         window *= 2

@@ -147,7 +147,9 @@ def run_schedule(name: str) -> AnyTaskResult:
     """
     Enqueue one extra job of a schedule now, even if it is paused or its previous job is unfinished.
 
-    The job's slot is the current time. Raises ScheduleDoesNotExist, ImportError if the task is missing, and JobNotUnique or
+    In the job, `current_slot()` returns the time of this call.
+
+    Raises ScheduleDoesNotExist, ImportError if the task is missing, and JobNotUnique or
     ConcurrencyLimitExceeded if the task's constraints refuse the job. Locks: schedules, then those of an enqueue.
     """
     check_name(name)

@@ -233,9 +233,9 @@ RENEW_VERSION = Statement(
     locks=("schedule_versions",),
 )
 
-# For each given code version, return whether it is newer than this worker's and whether a worker still runs it. Workers
-# cannot renew their version while PostgreSQL is down, so every version from before a restart counts as running for one
-# lease period after it.
+# For each given code version (a release's set of @recurring schedules), return whether it is newer than this worker's
+# and whether a worker still runs it. Workers cannot confirm that they run a version while PostgreSQL is down, so every
+# version from before a restart counts as running for one lease period after it.
 VERSIONS = Statement(
     sql="""
     SELECT version.fingerprint,
@@ -251,8 +251,8 @@ VERSIONS = Statement(
 
 # --- sweeps ---------------------------------------------------------------------------------------------
 
-# Mark the @recurring schedules that no running worker's code declares. If such a worker reports in while this runs, it
-# notices the mark at its next RENEW_VERSION and clears it.
+# Mark as removed the @recurring schedules that no running worker's code declares. If a worker that declares one starts
+# while this runs, it notices the mark at its next RENEW_VERSION and clears it.
 MARK_REMOVED = Statement(
     sql="""
     WITH live AS (

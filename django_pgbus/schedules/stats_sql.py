@@ -22,7 +22,8 @@ COUNTS = Statement(
     """  # noqa: S608
 )
 
-# Lateness counts from next_slot, because due_at moves forward at every retry of a failing schedule. Only due_at is indexed.
+# Find the most overdue schedule. Lateness is measured from next_slot, the scheduled run time, because due_at moves
+# forward at every retry of a failing schedule. Only due_at is indexed.
 LATE = Statement(
     sql="""
     SELECT soonest.name,

@@ -47,7 +47,7 @@ class StoredSchedule:
 
 
 def read_row(row: Any) -> StoredSchedule:
-    """Convert a row of FIND, LOCK or LOCK_DUE."""
+    """Convert a row that the FIND, LOCK or LOCK_DUE statement returned to a `StoredSchedule`."""
     return StoredSchedule(
         id=row.id,
         definition=definition_of(row),
@@ -104,7 +104,8 @@ def update(
     """
     Replace the definition of a locked schedule.
 
-    A new timing counts from now, and so does any timing with `restart`. Otherwise a slot that is due stays due.
+    If the timing has changed or `restart` is set, the next run time is computed from now. Otherwise a run that is due
+    stays due.
     """
     next_slot = stored.next_slot
     if restart or definition.timing != stored.definition.timing:

@@ -118,7 +118,7 @@ class PgbusBackend(BaseTaskBackend):
 
     def enqueue_payloads(self, task: AnyTask, payloads: Sequence[Payload]) -> list[storing.ResultOrError]:
         """
-        Store one job per prepared payload, outside any batch. This is internal; schedules use it.
+        Store one job per prepared payload, without adding it to a `Batch`. This is internal; schedules use it.
 
         A job that a uniqueness key or a limit rejects is returned as an exception, regardless of `on_conflict`.
         """
@@ -132,7 +132,7 @@ class PgbusBackend(BaseTaskBackend):
         """Return the result of a job in any state. An unknown or malformed id raises TaskResultDoesNotExist."""
         id = results.parsed_id(result_id)
         found = None if id is None else lifecycle.find(id)
-        # A job with a topic runs an event or stream handler, so it has no task result.
+        # Only the jobs of event and stream handlers have a topic. They are not tasks, so they have no task result.
         if found is None or found.topic is not None:
             raise TaskResultDoesNotExist(result_id)
         return results.stored(found, self.alias)

@@ -142,7 +142,11 @@ NO_CONSTRAINTS = Constraints()
 
 
 def readable(text: str | None) -> Constraints:
-    """Like `of`, but treat invalid constraints as none. The executor detects them later and fails the attempt."""
+    """
+    Parse a job's `constraints` column, treating an invalid value as no constraints.
+
+    The worker detects the invalid value later, before it runs the job, and fails the attempt.
+    """
     try:
         return of(text)
     except Exception:

@@ -72,7 +72,11 @@ def to_store(task: Any, due: datetime | timedelta | None) -> dict[str, float]:
 
 
 def carried(document: str, options: Mapping[str, float]) -> str:
-    """Return the payload `document` with the options as its first member, or as its second after a schedule's slot."""
+    """
+    Return the JSON payload `document` with the options inserted as its first key.
+
+    In a scheduled job, the first key is the scheduled run time, so the options come second.
+    """
     if not options:
         return document
     at = document.index(",") + 1 if document.startswith(_SLOT_PREFIX) else 1
@@ -94,13 +98,17 @@ def options_in(document: str | None) -> JobOptions:
 
 
 def for_error_entry(document: str) -> dict[str, int]:
-    """Return the job's own attempt limit as a member of its error entry. Job lists read errors, but never payloads."""
+    """
+    Return the `max_attempts` that `using()` set for this job, as a dict to merge into the record of a failed attempt.
+
+    It is copied there because job lists read a job's errors, but never its payload.
+    """
     limit = options_in(document).max_attempts
     return {} if limit is None else {"max_attempts": limit}
 
 
 def without_expiry(document: str) -> str:
-    """Return the payload `document` without its deadline. The other options are kept."""
+    """Return the JSON payload `document` without the job's expiry time. The other options are kept."""
     if (found := _find(document)) is None or "expires" not in found.options:
         return document
     return carried(document[: found.start] + document[found.end + 1 :], options_in(document).overrides())

@@ -129,12 +129,16 @@ def capture() -> str:
             f"{MAX_CONTEXT_BYTES:,}. Capture a key instead of the data.",
             path=f"{KEY}[{largest!r}]",
         )
-    # Escape other characters, so that a database of any encoding can store the context.
+    # Escape non-ASCII characters, so that a database of any encoding can store the context.
     return text if text.isascii() else json.dumps(json.loads(text), separators=(",", ":"))
 
 
 def carried(document: str, context: str) -> str:
-    """Return `document`, a non-empty JSON object, with the result of `capture()` appended. Add tracing headers later."""
+    """
+    Return the JSON payload `document`, a non-empty object, with the middleware context from `capture()` appended.
+
+    Tracing headers must be added after this, because they must be the last key.
+    """
     return f"{document[:-1]},{_QUOTED_KEY}:{context}}}" if context else document
 
 
@@ -151,6 +155,6 @@ def context_in(document: str) -> dict[str, Any]:
 
 
 def without_context(document: str) -> str:
-    """Return a malformed payload for display, masked from the first place where the context could begin."""
+    """Return a malformed payload for display, masked from the first place where the middleware context could begin."""
     before, key, _ = document.partition(_QUOTED_KEY)
     return f"{before}{key}:{MASK}" if key else document

@@ -9,7 +9,8 @@ from typing import Final
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.constraints import NO_CONSTRAINTS, Constraints
 
-# The `reason` of a `DeadLettered` outcome whose job expired, and the note of that job in the archive.
+# The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
+# column of the job's archive row.
 EXPIRED: Final = "expired"
 
 
@@ -83,7 +84,8 @@ class HeldMessage:
 
     id: int
     delivery: int
-    # When the job was claimed (see `Token`). If None, `delivery`, the number of the claim, alone identifies it.
+    # When the worker claimed the job. Together with `delivery`, the number of the claim, it identifies the claim (see
+    # `Token`). If it is None, `delivery` alone does.
     claimed_at: int | None = None
     started: bool = False
     suspect: bool = False

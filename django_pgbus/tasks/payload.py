@@ -37,8 +37,9 @@ _decode = json.JSONDecoder().raw_decode
 # The errors that a JSON library raises for an invalid value. `to_json_types` then finds the exact cause.
 _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 
-# Separates a return value from its types on the way to and from the archive, which has a column for each. The JSON that
-# is written here never contains a raw newline.
+# A return value and its list of types (which marks values such as UUIDs and dates) are passed around as one string,
+# joined by this separator. The archive has a column for each. The JSON that is written here never contains a raw
+# newline.
 RESULT_SEPARATOR: Final = "\n"
 
 
@@ -82,7 +83,8 @@ def decode(text: str, *, typed: bool = True) -> tuple[list[Any], dict[str, Any]]
     """
     Return the stored (args, kwargs). Raises InvalidPayload if they cannot be decoded.
 
-    With `typed=False`, typed values stay the text that they are stored as, so the result can be shown as JSON.
+    With `typed=False`, values such as UUIDs and dates stay the strings that they are stored as, so the result can be
+    shown as JSON.
     """
     document = decode_value(text)
     if isinstance(document, dict):  # A `match` statement would take three times as long.
@@ -95,7 +97,11 @@ def decode(text: str, *, typed: bool = True) -> tuple[list[Any], dict[str, Any]]
 
 
 def decode_leniently(text: str) -> tuple[list[Any], dict[str, Any]]:
-    """Like `decode`, but leave typed values as text if they cannot be restored. Never use this to call a task."""
+    """
+    Like `decode`, but leave values such as UUIDs and dates as strings if they cannot be restored.
+
+    Never use this to call a task.
+    """
     try:
         return decode(text)
     except InvalidPayload:
@@ -115,7 +121,7 @@ def encode_result(value: Any) -> str:
     """
     Return a task's return value as JSON, or raise InvalidPayload naming the part that cannot be stored.
 
-    If it contains typed values, RESULT_SEPARATOR and their types follow.
+    If it contains values that JSON has no type for, such as dates, RESULT_SEPARATOR and a list of their types follow.
     """
     if value is None:  # the common case
         return "null"
@@ -123,7 +129,11 @@ def encode_result(value: Any) -> str:
 
 
 def encode_typed(value: Any, name: str, takes: str, separator: str) -> str:
-    """Like `encode_value`, but accept typed values. If there are any, append `separator` and their types as JSON."""
+    """
+    Like `encode_value`, but also accept values that JSON has no type for, such as UUIDs and dates.
+
+    If there are any, append `separator` and a JSON list of their paths and types.
+    """
     if fast := _fast(value):
         raw = fast[0]
     else:
@@ -152,7 +162,7 @@ def decode_result(text: str | None) -> Any:
     """
     Return the value that `encode_result` stored, or None if it is missing or cannot be decoded.
 
-    Typed values stay text if they cannot be restored.
+    Values such as UUIDs and dates stay strings if they cannot be restored.
     """
     if text is None:
         return None
@@ -172,7 +182,11 @@ def decode_result(text: str | None) -> Any:
 
 
 def _bounded(types: list[Any], takes: str, name: str) -> list[Any]:
-    """Reject oversized types before they are encoded. Paths repeat their keys, so they can far exceed the data."""
+    """
+    Raise InvalidPayload if the list that records the path and type of each UUID, date or similar value is too large.
+
+    Check this before encoding the list: each path repeats its dict keys, so the list can be far larger than the data.
+    """
     limit = get_settings().MAX_PAYLOAD_BYTES
     if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > limit:
         raise InvalidPayload(

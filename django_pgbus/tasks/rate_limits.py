@@ -50,7 +50,7 @@ def current(path: str, bound: BoundRate) -> Rate | None:
 
 
 def of_parked(path: str, constraints: str) -> tuple[str, Rate | None]:
-    """Return the display name of a waiting job's key, and the job's current limit."""
+    """Return the display name of the rate limit key that a job waits for, and the job's current rate limit."""
     try:
         bound = parse(json.loads(constraints)["rate"])
     except Exception:  # The column is invalid, for example after a manual edit. The job will fail without running.

@@ -89,7 +89,7 @@ def dropped(task: AnyTask, arguments: Payload, backend: str, error: Exception) -
 
 
 def drop(result: AnyTaskResult, error: Exception) -> None:
-    """Mark a result from `fresh` as FAILED, because its job was not stored after all."""
+    """Mark the result of a newly enqueued job as FAILED, because the job was not stored after all."""
     result.errors.append(_task_error(error))
     object.__setattr__(result, "status", TaskResultStatus.FAILED)
     object.__setattr__(result, "finished_at", _project_time(timezone.now()))
@@ -123,7 +123,8 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
     )
     if found.state == "discarded" and found.note == EXPIRED:
         result.errors.append(_task_error(JobExpired()))
-    if found.state == "discarded" and not found.note:  # A note gives another reason, such as a duplicate.
+    # A job that was discarded for another reason, such as being a duplicate, has that reason in `note`.
+    if found.state == "discarded" and not found.note:
         result.errors.append(_task_error(JobCancelled("The job was cancelled.")))
     if found.state == "succeeded":
         object.__setattr__(result, "_return_value", decode_result(found.result))

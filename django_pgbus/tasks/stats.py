@@ -222,7 +222,11 @@ def page(
 
 
 def at_key(key: str, limit: int) -> KeyUsers:
-    """Return the jobs and batches that use a key, up to `limit` of each kind. `key` can be the original or stored form."""
+    """
+    Return the jobs and batches that hold or wait for a concurrency or uniqueness key, up to `limit` of each kind.
+
+    `key` can be the key as the application gave it, or its stored form.
+    """
     if key_problem(key):
         return KeyUsers()
     found: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}

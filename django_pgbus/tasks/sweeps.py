@@ -83,7 +83,7 @@ class SlotReaper:
 
     def reap(self) -> int:
         """
-        Free the next orphaned slots, and return the number of concurrency keys that gained a free slot.
+        Free the next concurrency slots whose jobs no longer exist, and return how many keys gained a free slot.
 
         Locks: semaphore_slots (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """
@@ -105,7 +105,7 @@ class KeyReaper:
 
     def reap(self) -> int:
         """
-        Free the next orphaned uniqueness keys, and return the count.
+        Free the next uniqueness keys whose jobs no longer exist, and return the count.
 
         Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
         """
@@ -160,7 +160,7 @@ class SemaphoreReaper:
 
     def forget(self) -> int:
         """
-        Delete the next unused semaphores, and return the count.
+        Delete the next rows of concurrency keys (semaphores) that no job uses, and return the count.
 
         Afterwards, queue any jobs that wait for a semaphore that this sweep locked. Another process that tried to queue
         them meanwhile has skipped the locked row.

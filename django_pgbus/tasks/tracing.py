@@ -170,7 +170,7 @@ _reported_errors: set[type[BaseException]] = set()
 
 
 def _report_hook_error(error: BaseException) -> None:
-    """Report a hook's exception once per exception class, since a broken hook would fail for every job."""
+    """Report a tracing hook's exception once per exception class, since a broken hook would fail for every job."""
     if type(error) not in _reported_errors:
         _reported_errors.add(type(error))
         signals.loop_failed.send_robust(sender=None, part=PART, exception=error)

@@ -34,7 +34,7 @@ def read_config(path: str, timezone: str | None) -> list[BeatEntry]:
 
 
 def _timezone_beside(path: str) -> Any:
-    """Return the zone of the Celery configuration (`app.conf` or a module) that holds the dict."""
+    """Return the time zone of the Celery configuration (`app.conf` or a module) that holds the `beat_schedule` dict."""
     parent, _, name = path.rpartition(".")
     if name != "beat_schedule":
         return settings_timezone()
@@ -69,7 +69,7 @@ def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
 def _timing(value: Any, timezone: Any) -> Timing:
     if isinstance(value, (int, float, timedelta)):
         return parse_timing(every=value, timezone=timezone)
-    # The exact class decides, because a subclass can override is_due() and run at any time.
+    # Match the schedule's exact class, because a subclass can override is_due() and run at any time.
     kind = type(value).__name__
     if kind == "schedule":
         return parse_timing(every=value.run_every, timezone=timezone)

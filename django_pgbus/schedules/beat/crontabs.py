@@ -1,5 +1,5 @@
 """
-Translate Celery's crontab fields into a cron expression with the same slots.
+Translate Celery's crontab fields into a cron expression with the same run times.
 
 The text of a field cannot be copied. Celery's ranges wrap around ("fri-mon"), and Celery requires both the day of the month
 and the weekday to match, where cron accepts either. So each field is expanded to its values and written anew.
@@ -66,7 +66,8 @@ def expand(field: str, text: str) -> set[int]:
 def to_cron(values: Mapping[str, Collection[int]]) -> str:
     """Return the cron expression for the values of each field. Raises UntranslatableError."""
     minute, hour, day, month, weekday = (_write(sorted(values[name]), allowed) for name, allowed in FIELDS.items())
-    # If one of the two fields starts with "*", cron also requires both to match.
+    # Celery requires both the day of the month and the weekday to match. Cron does so only if one of the two fields
+    # starts with "*".
     if not day.startswith("*") and not weekday.startswith("*"):
         days = sorted(values["day_of_month"])
         if days not in WEEKS_OF_MONTH:

@@ -1,4 +1,4 @@
-"""An entry of Celery beat, in the form that both sources produce."""
+"""A periodic task of Celery beat, in one form whether it was read from django-celery-beat or a `beat_schedule` dict."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ DROPPED_OPTIONS: Final = {
 
 
 class SourceError(Exception):
-    """The source as a whole cannot be read."""
+    """The django-celery-beat tables or the `beat_schedule` dict cannot be read at all."""
 
 
 class UntranslatableError(Exception):
-    """One entry has no equivalent. The message gives the reason and what to do."""
+    """One periodic task of Celery beat cannot be expressed as a schedule. The message gives the reason and what to do."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -45,7 +45,11 @@ class BeatEntry:
     notes: list[str] = field(default_factory=list)
 
     def read_options(self, options: Mapping[str, Any]) -> None:
-        """Take the queue from the options of apply_async(), and note each other option. Raises UntranslatableError."""
+        """
+        Set the entry's queue from Celery's apply_async() options, and add a note for the report about each other option.
+
+        Raises UntranslatableError.
+        """
         for name, value in options.items():
             if value in (None, "", {}):
                 continue
@@ -63,5 +67,5 @@ class BeatEntry:
 
 
 def settings_timezone() -> str:
-    """Return the zone of a Celery app that reads Django's settings. Such an app falls back to TIME_ZONE, not to UTC."""
+    """Return the time zone of a Celery app that reads Django's settings. Such an app falls back to TIME_ZONE, not to UTC."""
     return getattr(settings, "CELERY_TIMEZONE", None) or settings.TIME_ZONE or "UTC"

@@ -1,4 +1,4 @@
-"""Decide what to do with each entry of Celery beat, and do it."""
+"""Decide whether to create, update or skip a schedule for each periodic task of Celery beat, and apply those steps."""
 
 from __future__ import annotations
 
@@ -25,7 +25,11 @@ BACKEND_CLEANUP: Final = "celery.backend_cleanup"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """What happens to one entry. "skip" and "refuse" have a `reason`; the other actions have a `definition`."""
+    """
+    What the import does with one Celery beat entry.
+
+    The actions "skip" and "refuse" have a `reason`. The others have the `definition` of a schedule.
+    """
 
     entry: BeatEntry
     action: Action
@@ -34,14 +38,18 @@ class Step:
 
 
 def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str]) -> list[Step]:
-    """Return a step for each entry, as if no schedule were stored. `task_paths` maps Celery's names to paths. No SQL."""
+    """
+    Return the import step for each Celery beat entry, as if no schedule were stored yet. This runs no SQL.
+
+    `task_paths` maps Celery's task names to dotted paths.
+    """
     registry.autodiscover()
     in_code = registry.registry.definitions()
     return [_step(entry, task_paths, in_code) for entry in sorted(entries, key=lambda entry: entry.name)]
 
 
 def compare(steps: Sequence[Step]) -> list[Step]:
-    """Return the steps adjusted to the schedules that are already stored. Locks: none."""
+    """Return the import steps, adjusted to the schedules that are already stored. Locks: none."""
     stored = store.find(step.entry.name for step in steps if step.definition)
     return [_compared(step, stored.get(step.entry.name)) for step in steps]
 
@@ -64,7 +72,8 @@ def apply(steps: Sequence[Step]) -> None:
                 max_missed=definition.max_missed,
                 overlap=definition.overlap,
             )
-            # Only a new schedule is paused: disabling the rows in beat after the switch must not stop their successors.
+            # Pause only a newly created schedule. Users disable their Celery beat entries after switching to pgbus, and
+            # importing again must not pause the schedules that replaced them.
             if scheduled.created and step.entry.paused:
                 pause_schedule(definition.name, by="pgbus_import_beat")
 
@@ -126,7 +135,8 @@ def _compared(step: Step, stored: store.StoredSchedule | None) -> Step:
     if old.target.path != step.definition.target.path and stored.declared_by is None:
         reason = f"A schedule of this name already runs {old.target.path}. Rename the entry, or delete that schedule."
         return Step(entry=step.entry, action="refuse", reason=reason)
-    # Beat has no such policies, so keep what was chosen after an earlier import.
+    # Celery beat has no options for missed or overlapping runs, so keep the values that were set on the schedule after
+    # an earlier import.
     new = replace(step.definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
     return replace(step, definition=new, action="leave" if new == old and stored.declared_by is None else "update")
 

@@ -1,4 +1,4 @@
-"""Describe the steps of an import, as text or as @recurring lines."""
+"""Describe what an import from Celery beat does, as a text report or as @recurring lines."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def describe(steps: Sequence[Step], *, applied: bool) -> Iterator[str]:
 
 
 def as_code(steps: Sequence[Step]) -> Iterator[str]:
-    """Yield a decorator for each entry that can be translated, and a comment for each other one."""
+    """Yield a @recurring line for each Celery beat entry that can be translated, and a comment for each other one."""
     for step in steps:
         entry = step.entry
         if (definition := step.definition) is None:

@@ -76,7 +76,11 @@ def _timing(row: Row, cron: Row | None, interval: Row | None, timezone: str) -> 
 
 
 def _read_period(row: Row, entry: BeatEntry) -> None:
-    """Handle the times between which beat runs the task. A schedule has neither a start nor an end."""
+    """
+    Apply a Celery beat task's start and end dates, which a pgbus schedule does not have.
+
+    A task with an end date is rejected. One that starts in the future is imported paused.
+    """
     now = datetime.now(UTC)
     if expires := _aware(row.get("expires")):
         if expires <= now:

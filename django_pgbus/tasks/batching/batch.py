@@ -131,7 +131,8 @@ class Batch:
         self._committed = False
         self._opened_in: Any = None  # the outermost `atomic` of the transaction that created the batch
         self._in_doubt = False  # True if `async with` raised while storing the batch, which may or may not exist
-        self._is_storing = False  # True while `async with` stores the batch, whose context it has already captured
+        # True while `async with` stores the batch; its middleware context was captured earlier.
+        self._is_storing = False
         self._block: Block | None = None
         # For each database alias, the number of on_commit hooks registered before the `with` block.
         self._earlier_hooks: dict[str, int] = {}
@@ -282,14 +283,20 @@ class Batch:
             raise late_error
 
     def _callback_queue(self) -> str | None:
-        """Return a queue that probably has a worker, for the placeholder job of `hooks.py`: that of a callback, if any."""
+        """
+        Return a queue that probably has a worker: that of a callback, if any.
+
+        It is used for the placeholder job that keeps the batch open until its on_commit hooks have run (see
+        `hooks.py`).
+        """
         return next((callback.queue for callback in self._new.callbacks.values()), None) if self._new else None
 
     async def __aenter__(self) -> Batch:
         if get_settings().MIDDLEWARE:
             await sync_to_async(self._capture_context, thread_sensitive=True)()
-        # Count the existing on_commit hooks in the sync thread. Under async_to_sync() that thread may be inside a
-        # transaction, so hooks that the block registers would run after the block.
+        # Count the existing on_commit hooks in the thread that runs sync code, to tell them apart from the hooks that
+        # the block adds. Under async_to_sync() that thread may be inside a transaction, so the block's hooks would run
+        # after the block.
         earlier_hooks = await sync_to_async(hooks.hook_counts, thread_sensitive=True)()
         current.set(self._begin(buffers=True))
         self._earlier_hooks = earlier_hooks

@@ -73,7 +73,7 @@ class Block:
         self._lock = threading.Lock()
 
     def for_hook(self) -> Block:
-        """Return a block for running one of this block's `on_commit` hooks. It does not open a transaction."""
+        """Return a `Block` through which an `on_commit` hook can add jobs to this batch. It does not open a transaction."""
         block = Block(self.batch, key=self.key, buffers=False)
         block.id, block.refused, block.in_hook = self.id, self.refused, True
         return block
@@ -161,7 +161,7 @@ class Block:
 
 
 def open_block() -> Block | None:
-    """Return the block that is open in this context, if any."""
+    """Return the `with Batch(...)` block that is open in this context, if any."""
     block = current.get()
     while block is not None and block.ended:
         block = block.outer
@@ -169,7 +169,11 @@ def open_block() -> Block | None:
 
 
 def joined() -> Block | None:
-    """Return the block that a job enqueued now would join, if any. Raises BatchError on the wrong connection."""
+    """
+    Return the open `with Batch(...)` block that a job enqueued now would join, if any.
+
+    Raises BatchError if the caller uses a different database connection than that block.
+    """
     block = open_block()
     if block is not None:
         block.check_connection()

@@ -26,7 +26,8 @@ from django_pgbus.tasks import job_options, middleware, tracing
 from django_pgbus.tasks.outcomes import KeyConflict
 from django_pgbus.uniqueness import keys
 
-# How often one call of `finish` checks its batches. A periodic sweep finishes any that are left.
+# The most times that one call of `finish` checks whether its batches have ended. A periodic sweep finishes any that are
+# left.
 MAX_ROUNDS: Final = 100
 CALLBACK_NAMES: Final = ("on_finish", "on_success", "on_failure")
 

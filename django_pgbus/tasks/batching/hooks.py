@@ -38,7 +38,9 @@ def hook_counts() -> dict[str, int]:
 
 def adopt_hooks(block: Block, earlier: Mapping[str, int], queue: str | None) -> None:
     """
-    Let the hooks registered since `earlier` (from hook_counts()) enqueue into the block's batch.
+    Make the jobs that the block's on_commit hooks enqueue members of its batch.
+
+    The block's hooks are those registered since `earlier`, a result of hook_counts().
 
     Call this at the end of the block, inside its transaction. `queue` is the queue for the placeholder job, which keeps
     the batch open until the hooks have run.

@@ -71,7 +71,7 @@ async def aget_progress(result_or_id: AnyTaskResult | str | int) -> JobProgress 
 
 
 def store_reports(deliveries: Iterable[Delivery]) -> None:
-    """Store the latest report of each of these jobs, unless it is already stored. Locks: progress."""
+    """Store the latest progress report of each of these jobs, unless it is already stored. Locks: progress."""
     reports = {one: report for one in deliveries if (report := one.progress) is not None and not report.stored}
     if not reports:
         return
@@ -79,8 +79,8 @@ def store_reports(deliveries: Iterable[Delivery]) -> None:
         one: ProgressReport(report.done, report.total, _storable_message(one, report.message))
         for one, report in reports.items()
     }
-    # A worker must not wait long here, because the same thread stores the outcomes of jobs. Inside a test's transaction,
-    # leave `lock_timeout` unchanged.
+    # Limit the wait for locks, because the worker thread that stores progress also stores the outcomes of jobs. Inside
+    # a test's transaction, leave `lock_timeout` unchanged.
     lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
     with transaction.atomic(using=database()):
         set_lock_timeout(lock_timeout)

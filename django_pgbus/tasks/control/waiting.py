@@ -97,7 +97,11 @@ def _checked_timeout(timeout: object) -> float:
 
 
 def _finished(result_or_id: AnyTaskResult | str | int) -> AnyTaskResult | None:
-    """Return the job's result if it has finished, otherwise None. Raise where waiting for it is refused."""
+    """
+    Return the job's result if it has finished, otherwise None.
+
+    Raise if the job is unfinished and the caller must not wait for it, because it is inside a transaction or a job.
+    """
     id: Any = result_or_id
     alias = DEFAULT_TASK_BACKEND_ALIAS
     if isinstance(result_or_id, TaskResult):

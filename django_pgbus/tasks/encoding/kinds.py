@@ -23,12 +23,17 @@ TYPED: Final = (UUID, Decimal, date, time, timedelta)  # datetime is a subclass 
 # The errors that `from_text` raises. An unknown time zone is a LookupError, and an invalid Decimal an ArithmeticError.
 PARSE_ERRORS: Final = (ValueError, TypeError, LookupError, ArithmeticError, OSError)
 
-# The thread's own context may have its traps disabled, and would then read invalid text as NaN.
+# The decimal context for stored Decimals. The thread's own context may have its traps disabled, and would then read
+# invalid text as NaN.
 _DECIMALS: Final = Context(traps=[InvalidOperation], capitals=1)
 
 
 def to_text(value: Any) -> tuple[str, str]:
-    """Return the text and the kind of a `TYPED` value or a dict key. A subclass is stored as its base class."""
+    """
+    Return the stored text and type name (kind) of a dict key, or of a value that JSON has no type for.
+
+    A subclass is stored as its base class.
+    """
     match value:
         case str():
             return value, "str"
@@ -69,7 +74,8 @@ def from_text(text: object, kind: object) -> Any:
         return value
     zoned = value.replace(tzinfo=ZoneInfo(zone))
     if isinstance(value, datetime) and value.tzinfo is not None and zoned.utcoffset() != value.utcoffset():
-        # The zone's rules differ from those that the writer had. Keep the instant rather than the wall-clock time.
+        # The time zone's rules have changed since the value was stored, or differ on this host. Keep the instant rather
+        # than the wall-clock time.
         return value.astimezone(zoned.tzinfo)
     return zoned
 

@@ -40,8 +40,8 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None) -> Any:
     """
     Return `value` as lists, dicts, strings, numbers, booleans and None. Paths start with `name`.
 
-    If `types` is a list, typed values and keys become strings, and their entries (see `restoring.py`) are appended to it.
-    Otherwise they are rejected, and so are bytes.
+    If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
+    their paths and types are appended to that list (see `restoring.py`). Otherwise they are rejected, and so are bytes.
     """
     walk = _Walk(name, types)
     try:
@@ -67,7 +67,7 @@ def deeper_than(limit: int, value: Any) -> bool:
 
 
 class _Walk:
-    """The state of one conversion. `types` is None where typed values are not allowed."""
+    """The state of one conversion to JSON. `types` is None if values such as UUIDs and dates must be rejected."""
 
     def __init__(self, root: str, types: list[Any] | None) -> None:
         self.path: list[str | int] = [root]
@@ -136,7 +136,7 @@ def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
 
 
 def _key(key: Any, walk: _Walk) -> tuple[str, str]:
-    """Return the text and the kind of a dict key that is not a string."""
+    """Return the stored text and the type name of a dict key that is not a string."""
     if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
         if isinstance(key, bytes):
             return _decoded(key, "has a key that is"), "str"

@@ -1,5 +1,5 @@
 """
-Restore the typed values of a decoded document from its "types" member.
+Restore the values that JSON has no type for, such as UUIDs and dates, using a decoded document's "types" member.
 
 `normalize.py` stores each typed value as plain text and lists its place in "types", outside the user's data. An entry is:
 
@@ -24,7 +24,11 @@ KEYS: Final = "keys"
 
 
 def restore(document: dict[str, Any], types: object) -> None:
-    """Replace the listed texts in `document` with their values. Raises InvalidPayload if an entry cannot be applied."""
+    """
+    Convert the strings that `document` stores for UUIDs, dates and similar values back to their original types.
+
+    Raises InvalidPayload if an entry in the list of types cannot be applied.
+    """
     if not isinstance(types, list):
         raise InvalidPayload(f'The stored "types" must be a list, got {type(types).__name__}.', path=TYPES)
     for index, entry in enumerate(types):

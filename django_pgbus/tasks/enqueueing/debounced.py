@@ -19,7 +19,7 @@ def store(
     backend: BaseTaskBackend, task: AnyTask, rule: Debounce, works: Sequence[NewJob], payloads: Sequence[Payload]
 ) -> list[AnyTaskResult]:
     """
-    Merge calls into the jobs that wait with their keys, and return for each call the result of the job that will run.
+    Merge each call into the waiting job that has its debounce key, and return the result of that job for each call.
 
     Of several calls with one key, the last is stored. `task_enqueued` is sent only for new jobs.
     """
@@ -42,7 +42,11 @@ def store(
 
 
 def _expiring_after(wait: timedelta, work: NewJob) -> NewJob:
-    """Make a job's `expires` count from its due time. `due_in` must be the first option, where DEBOUNCE updates it."""
+    """
+    Add the debounce delay to the job's options as `due_in`, so that `expires` counts from the job's due time.
+
+    `due_in` must be the first option, because the DEBOUNCE statement updates it at that position.
+    """
     if job_options.options_in(work.payload).expires is None:
         return work
     return replace(

@@ -9,7 +9,7 @@ from django_pgbus.tasks.policy import _arguments
 
 
 def checked_debounce(value: object, task: AnyTask | None = None) -> Debounce | None:
-    """Validate `debounce`. If the task is given, also reject the declarations under which a call could be lost."""
+    """Validate `debounce`. If the task is given, also reject other options that could make a debounced call get lost."""
     if value is None:
         return None
     if not isinstance(value, Debounce):

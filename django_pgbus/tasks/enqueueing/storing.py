@@ -81,7 +81,9 @@ def insert(
     ignore_on_conflict: bool = False,
 ) -> list[ResultOrError]:
     """
-    Insert one job per payload as members of `block`'s batch, or buffer the jobs if `block` is an async block.
+    Insert one job per payload, as a member of the batch whose `with` block is `block`, if any.
+
+    An `async with` block buffers the jobs instead, and inserts them when it ends.
 
     With `ignore_on_conflict`, every rejected job is returned as its error, even if the task asks to drop it.
     """

@@ -217,11 +217,14 @@ class Executor:
             delivery.thread = threading.get_ident()
             if armed:
                 self._on_armed()
-            if delivery.discard:  # The request arrived too early for `TimeoutWatch.force` to find this thread.
+            # The job was cancelled before `thread` was set, when `TimeoutWatch.force` could not yet interrupt this
+            # thread.
+            if delivery.discard:
                 raise JobCancelled
             return runnable.func(*positional, **call.kwargs)
         finally:
-            # Clear `thread` before reading `interrupt`. The interrupting thread writes and reads them in the other order.
+            # Clear `thread` before reading `interrupt`. A thread that cancels this job sets `interrupt` before reading
+            # `thread`, so at least one of the two threads sees the other's write.
             delivery.thread = 0
             if armed or delivery.interrupt:
                 try:
@@ -230,7 +233,8 @@ class Executor:
                     else:
                         self._watch.disarm()
                 except INTERRUPTS:
-                    # The interrupt arrived as the function ended, and may have cut disarm() short.
+                    # The timeout or cancellation was raised just as the function ended, and may have cut the disarm()
+                    # call short.
                     self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
                     raise
 
@@ -283,7 +287,8 @@ class Executor:
                     success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
                     if not archived(run, success):
                         raise TaskSuperseded("The job lost its lease, so its transaction is rolled back.")
-                    run.delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
+                    # The job's row was archived on purpose: the heartbeat must not report a lost lease.
+                    run.delivery.ended = True
             except BaseException as error:
                 if committed.is_set():
                     report_error(f"on_commit() of {run.delivery.task}", describe(error, scrub=scrub_of(run)).exc_info)
@@ -321,7 +326,8 @@ class Executor:
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
-            # Any exception counts once the job knows, because a library can wrap JobCancelled.
+            # The job was cancelled. Once it has been told so, treat any exception as the cancellation rather than as a
+            # failure, because a library can wrap JobCancelled in another exception.
             return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, Snooze):
             if expiry.expires_within(run.call, error.seconds):
@@ -396,7 +402,11 @@ class Executor:
         return outcome_of_failure(run.call, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
 
     def snooze_unstarted(self, run: JobRun, part: str, error: Exception) -> Outcome:
-        """Log that the worker step `part` could not start the job. Snooze the job so that it is not reclaimed at once."""
+        """
+        Log that the job could not be started, and return an outcome that delays it so that it is not claimed again at once.
+
+        `part` names the step of the worker that failed.
+        """
         report_error(part, error)
         return self._outcome_of_exception(run, Snooze(START_RETRY_SECONDS))
 

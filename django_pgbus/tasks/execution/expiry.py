@@ -27,8 +27,9 @@ def expires_within(call: Call, delay: float) -> bool:
         return False
     if delivery.too_late:
         return True
-    # The claim read the database's clock. This machine's clock only measures the time since then.
-    # A renewal writes `claim_sent_at` before `confirmed_at`, so they are read in the other order.
+    # `claimed_at` comes from the database's clock. This machine's clock only measures the time since the claim. The
+    # heartbeat writes `claim_sent_at` before `confirmed_at` when it renews the lease, so read them in the opposite
+    # order.
     elapsed = time.monotonic() - min(call.began, delivery.confirmed_at, delivery.claim_sent_at)
     return delivery.claimed_at / 1e6 + elapsed + delay >= deadline
 

@@ -1,4 +1,4 @@
-"""Report a job that was dead-lettered outside the executor, so that the log and Sentry show it like any other."""
+"""Report a job that became a dead letter outside a normal run, so that the log and Sentry show it like any other."""
 
 from __future__ import annotations
 

@@ -64,7 +64,11 @@ def encoded_result(run: JobRun, value: Any) -> str:
 
 
 def forbids_retry(run: JobRun, error: BaseException) -> bool:
-    """Return whether GiveUp or the retry rules end the job. They do not apply to an error from before the call."""
+    """
+    Return whether `error` rules out a retry, because it is GiveUp or the `retry_on` and `no_retry_on` options exclude it.
+
+    An error that was raised before the job's function was called never rules out a retry.
+    """
     return run.delivery.started and not run.runnable.policy.retries(error)
 
 
@@ -86,7 +90,9 @@ def settled_before(run: JobRun) -> bool:
         try:
             return bool(lifecycle.settled_before([run.delivery]))
         except OperationalError:
-            time.sleep(1.0)  # Wait for the database. Once the lease has expired, the answer no longer matters.
+            # Wait for the database to come back. The tries are limited, because the answer no longer matters once the
+            # job's lease has expired.
+            time.sleep(1.0)
     return False
 
 

@@ -45,7 +45,9 @@ def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
     # The lease may have expired unnoticed, for example while this process was suspended.
     if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
-    if delivery.discard:  # An operator asked to discard the job. Handing it back archives it as discarded.
+    # An operator asked to discard the job. With that request, `HandBack` archives the job as discarded instead of
+    # requeueing it.
+    if delivery.discard:
         return HandBack(delivery=delivery, ran_for=0.0)
     if delivery.start is not None and time.monotonic() > delivery.start.latest:
         return HandBack(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.

@@ -1,5 +1,5 @@
 """
-Load a task or handler by its path, and adapt it to the executor.
+Load a task or handler by its path, and wrap it in the interface that the executor uses to run jobs.
 
 The executor runs every job through the same steps. A `Runnable` supplies the parts that differ between tasks, event
 handlers and stream handlers. Tasks are implemented here; `events` and `streams` register their loaders in `loaders`.
@@ -80,7 +80,7 @@ class Runnable:
         return self
 
     def for_options(self, options: JobOptions) -> Runnable:
-        """Return the runnable for a job that was stored with these options. Only the jobs of tasks have any."""
+        """Return a `Runnable` that applies the options stored with one job, such as its timeout. Only task jobs have any."""
         return self
 
     def open(self, call: Call, worker: str) -> None:
@@ -317,7 +317,8 @@ def load_path(path: str, kind: str) -> Runnable:
     """Import and cache the runnable of this kind at a dotted path. Import errors propagate."""
     loader: Loader = getattr(loaders, kind)
     runnable = loader(path)
-    # Stream entries carry no context, and pgbus's own jobs must not depend on the project's middleware.
+    # Middleware is skipped for stream entries, which store no middleware context, and for pgbus's own jobs, which must
+    # not depend on the project's middleware.
     runnable.has_middleware = (
         bool(get_settings().MIDDLEWARE) and kind != "entry" and not path.startswith("django_pgbus.")
     )
@@ -326,7 +327,7 @@ def load_path(path: str, kind: str) -> Runnable:
 
 
 def forget() -> None:
-    """Clear the cache of runnables, because settings or declarations have changed."""
+    """Clear the cache of loaded tasks and handlers, because settings or declarations have changed."""
     for paths in _loaded.values():
         paths.clear()
 

@@ -39,13 +39,15 @@ class Scope:
     def __init__(self, thread: threading.Thread | None = None) -> None:
         """`thread` is the thread that runs a sync job."""
         self.threads = {thread: time.monotonic()} if thread else {}  # the job's threads, and when each joined it
-        self.job: Delivery | None = None  # for helper threads, which do not inherit `current_job`
+        # The running job, for threads that it starts, which do not inherit `current_job`.
+        self.job: Delivery | None = None
         self.programs: dict[int, float] = {}
         # Maps each database session to a unique object that identifies the statement it is running.
         self.statements: dict[Any, object] = {}
         # Held while a statement is being cancelled, so that the cancel request cannot hit the session's next statement.
         self.cancelling = threading.Lock()
-        # The connections that shared executor threads have reserved for this job; see worker/isolation/helper_threads.py.
+        # The database connections that threads shared by several jobs have reserved for this job; see
+        # worker/isolation/helper_threads.py.
         self.set_aside: dict[threading.Thread, dict[str, Any]] = {}
         self.connections: list[Any] = []  # database connections that the job opened in an event loop
         self.tenants: dict[str, Any] = {}
@@ -145,7 +147,7 @@ class _ThreadState(threading.local):
 
     runs_jobs = False
     scope: Scope | None = None
-    # True while this executor thread runs a call that its job submitted before the job was stopped.
+    # True while this pool thread runs a call that its job submitted before the job was stopped.
     before_stop = False
     context = Context()  # Each job of this thread runs in a copy of this context.
 
@@ -157,12 +159,16 @@ _job_threads: Final[dict[int, tuple[threading.Thread, dict[str, Any]]]] = {}
 
 
 def register_job_thread() -> None:
-    """Let other threads find the scopes of this thread's jobs with `of_thread`."""
+    """Register this thread as one that runs jobs, so that other threads can find its job's `Scope` with `of_thread`."""
     _job_threads[threading.get_ident()] = (threading.current_thread(), thread_state.__dict__)
 
 
 def of_thread(thread_id: int, since: float) -> Scope | None:
-    """Return the scope of the sync job that another thread has been running since a monotonic time."""
+    """
+    Return the `Scope` (subprocesses, statements and threads) of the sync job that runs in another thread.
+
+    `since` is the monotonic time at which that job started.
+    """
     if thread_id not in _job_threads:
         return None
     thread, state = _job_threads[thread_id]
@@ -176,7 +182,7 @@ def of_thread(thread_id: int, since: float) -> Scope | None:
 
 
 def owning_job() -> Delivery | None:
-    """Return the job that this helper thread is working for, or None."""
+    """Return the job on whose behalf this thread is running, such as the job that started the thread, or None."""
     scope = of_async_job.get() or thread_state.scope
     return None if scope is None or scope.closed else scope.job
 

@@ -36,16 +36,20 @@ class LeasedWork(Protocol):
 
 
 class HardLimits(Protocol):
-    """The shared memory from which the supervisor reads the hard limits; see `worker/ipc/vitals.py`."""
+    """
+    The shared memory from which the supervisor reads each job's hard limit: the time at which to kill its process.
+
+    See `worker/ipc/vitals.py`.
+    """
 
     def publish(self, key: object, held: object, due_at: float) -> None:
-        """Write the hard limit of a run that begins in this thread."""
+        """Tell the supervisor when to kill the process if the job that begins in this thread is still running."""
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move a hard limit to a later time."""
+        """Move the time at which the supervisor kills the process for this job to a later one."""
 
     def withdraw(self, key: object) -> None:
-        """Remove a hard limit."""
+        """Remove a job's hard limit, so that the supervisor no longer kills the process for that job."""
 
 
 @dataclass(slots=True)
@@ -67,8 +71,8 @@ class TimeoutWatch:
     """
     Tracks the deadlines of running jobs, and interrupts a job's thread between `arm` and `disarm`.
 
-    A coroutine is cancelled by its event loop instead, and `awaiting` only enforces its hard limit. That catches a
-    coroutine that ignores the cancellation or blocks the loop.
+    A coroutine is cancelled by its event loop instead, and `awaiting` only enforces its hard limit, the time at which
+    the whole process is ended. That catches a coroutine that ignores the cancellation or blocks the loop.
     """
 
     def __init__(self, limits: HardLimits | None = None) -> None:
@@ -87,7 +91,11 @@ class TimeoutWatch:
             self._armed[thread_id] = _Armed(held, deadline, hard_limit)
 
     def disarm(self) -> None:
-        """Stop watching this thread. An interrupt that was already on its way may still be raised from this call."""
+        """
+        Stop enforcing the timeout of this thread's job.
+
+        A timeout or cancellation exception that was already on its way may still be raised from this call.
+        """
         thread_id = threading.get_ident()
         pending: BaseException | None = None
         while thread_id in self._armed:
@@ -107,7 +115,8 @@ class TimeoutWatch:
         """
         Raise JobCancelled in the job's sync function if it is running, and give it `HARD_MARGIN_SECONDS` to stop.
 
-        The job need not be armed. `job.interrupt` must already be set, so that its thread calls `disarm_forced`.
+        This also works for a job for which `arm` was not called. `job.interrupt` must already be set, so that its
+        thread calls `disarm_forced`.
         """
         with self._lock:
             if not (thread_id := job.thread):
@@ -126,7 +135,11 @@ class TimeoutWatch:
                     armed.started.stop()
 
     def disarm_forced(self) -> None:
-        """Do the same as `disarm`, but first wait for a call of `force` that may be arming this thread."""
+        """
+        Stop enforcing this thread's time limits, as `disarm` does.
+
+        First wait for any `force` call in another thread, which may still be setting those limits to cancel the job.
+        """
         with self._lock:
             pass
         self.disarm()
@@ -134,10 +147,10 @@ class TimeoutWatch:
     @contextlib.contextmanager
     def awaiting(self, held: LeasedWork, timeout: float | None, armed: Callable[[], None]) -> Iterator[None]:
         """
-        Set a hard limit for a `with` block, without raising in its thread at the timeout.
+        End the process if a `with` block runs far past its timeout, without raising in its thread at the timeout.
 
-        The process is ended if the block runs `HARD_MARGIN_SECONDS` seconds past `timeout`. `armed` is called once the limit
-        is set.
+        The process is ended if the block runs `HARD_MARGIN_SECONDS` seconds past `timeout`. `armed` is called once that
+        time limit is set.
         """
         if timeout is None:
             yield
@@ -169,7 +182,11 @@ class TimeoutWatch:
                     self._postpone(key, run.hard_limit)
 
     def interrupt(self, now: float) -> list[LeasedWork]:
-        """Interrupt the threads whose jobs timed out or lost their lease. Return the jobs past their hard limit."""
+        """
+        Interrupt the threads whose jobs timed out or lost their lease.
+
+        Return the jobs that are past their hard limit, which only ending the process can stop.
+        """
         with self._lock:
             stuck = []
             for key, run in self._timed():

@@ -59,8 +59,9 @@ def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_arm
     """
     Enter the middleware, call `attempt`, exit the middleware, and return the result of `attempt`.
 
-    Entering counts towards the job's timeout. Exiting is only subject to the hard limit, because interrupting it could
-    leave the job's context behind in the thread. An error on exit is raised, unless the job has already committed.
+    Entering counts towards the job's timeout. Exiting is subject only to the later hard limit, at which the process is
+    ended, because interrupting it could leave the job's context behind in the thread. An error on exit is raised,
+    unless the job has already committed.
     """
     runnable = call.runnable
     assert runnable is not None
@@ -86,7 +87,7 @@ def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_arm
 def _within(
     call: Call, timeout: float, enter: Callable[[], None], watch: TimeoutWatch, on_armed: Callable[[], None]
 ) -> None:
-    """Call `enter` under the job's timeout, and record how much of the timeout it used."""
+    """Enter the middleware by calling `enter` under the job's timeout, and record how much of the timeout that used."""
     watch.arm(call.delivery, timeout)
     try:
         on_armed()
@@ -95,7 +96,7 @@ def _within(
         try:
             watch.disarm()
         except INTERRUPTS:
-            watch.disarm()  # The interrupt may have cut the first call short.
+            watch.disarm()  # The timeout or cancellation exception may have cut the first disarm() call short.
             raise
     call.entered_in = time.monotonic() - call.began
 
@@ -110,7 +111,8 @@ def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
         manager.__enter__()
         entered.push(partial(_exit, manager))
         if outer is not None and depth(connections[database()]) > outer:
-            # The task's atomic() would be only a savepoint, so the worker would report a commit that can still fail.
+            # A middleware has opened a transaction. The task's atomic() would be only a savepoint in it, so the worker
+            # would report a commit that can still fail.
             raise ImproperlyConfigured(
                 f"{type(one).__qualname__}.wrap() opened a transaction around the transactional job {job.path}, which "
                 f"must commit its own. Do not use atomic() on the database {database()!r} there."
@@ -132,7 +134,7 @@ def _not_a_manager(one: Middleware, method: str, found: object, decorator: str) 
 
 
 def _wrapped_async(runnable: Runnable, layers: Layers, job: WrappedJob) -> Runnable:
-    """Return a copy of `runnable` for one run, whose function runs inside the middleware."""
+    """Return a copy of the task or handler (`runnable`) for one run, whose function runs inside the middleware."""
 
     async def func(*args: Any, **kwargs: Any) -> Any:
         async with AsyncExitStack() as entered:

@@ -25,7 +25,7 @@ from django_pgbus.uniqueness.keys import KeyRequest
 
 
 class _Acquired(NamedTuple):
-    """The result of one transaction that acquires slots and keys, and what to check after its commit."""
+    """The result of a transaction that acquires concurrency slots and uniqueness keys, and what to check after it."""
 
     picked: PickedUp
     semaphores: set[str]  # concurrency keys that may now have a free slot for a waiting job
@@ -53,7 +53,8 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
     queue to wait). If its key is held, the job is parked or discarded, depending on `on_conflict`. Neither case counts
     as an attempt. A job for an idempotent event handler claims its event, is skipped, or waits (see `event_claims`).
 
-    A rate-limited job also takes a token, which sets its `start`. Without a token it is parked, and keeps its slot.
+    A rate-limited job also takes a token, an exact start time that is stored in its `start`. Without a token it is
+    parked, and keeps its slot.
 
     A worker must not wait for an application's transaction. If another transaction has locked a job's row, slot or key,
     the job is reported as contested and the worker tries again later.
@@ -126,7 +127,7 @@ def _after_acquiring(acquired: _Acquired) -> PickedUp:
     """After the commit, mark the jobs that this worker no longer holds, and queue the waiting jobs that can now run."""
     picked = acquired.picked
     for delivery in (*picked.parked, *picked.dropped, *picked.lost):
-        delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
+        delivery.ended = True  # The job's row was removed on purpose: the heartbeat must not report a lost lease.
     # Check for free slots and keys again. Another transaction may have freed one before this commit, when it could not
     # yet see that these jobs are waiting.
     let_in_after_commit(acquired.semaphores, acquired.unique_keys, acquired.batches)

@@ -68,11 +68,13 @@ class Admission:
         self._candidates = candidates
         self._keys = {one: key for one in candidates if (key := one.work.constraints.until_executed) is not None}
         self.semaphores: set[str] = set()  # concurrency keys whose free slots must be assigned after the commit
-        self.rates: set[str] = set()  # rate keys whose waiting jobs must be released after the commit
+        # Rate limit keys whose waiting jobs must be considered for queueing after the commit.
+        self.rates: set[str] = set()
 
     def decide(self) -> list[AdmissionResult]:
         """Enqueue or reject each job, and return the outcomes in the order of the jobs."""
-        # A single job that locks no semaphore leaves nothing to roll back if it is rejected, so it needs no savepoint.
+        # A single job that does not lock a concurrency key's row leaves nothing to roll back if it is rejected, so it
+        # needs no savepoint.
         needs_savepoint = any(one.needs_slot_now for one in self._candidates) or (
             bool(self._keys) and len(self._candidates) > 1
         )
@@ -107,7 +109,9 @@ class Admission:
                 if tries < MAX_KEY_TRIES:
                     return False  # The job that held the key has just ended, so try again.
             elif candidate.ordinal is not None and self._limit(candidate).key in full:
-                return False  # Try again, so that this duplicate's slot can go to a job that found none.
+                # Try again, so that the concurrency slot reserved for a rejected duplicate can go to a job that found
+                # none.
+                return False
             candidate.outcome = KeyConflict(key=key.name or key.key, holder=holders.get(key.key))
         return True
 
@@ -139,7 +143,7 @@ class Admission:
         return admitted
 
     def _reserve(self) -> dict[str, deque[int]]:
-        """Lock the semaphores, and return free slot numbers by key, at most one per job that needs a slot now."""
+        """Lock the concurrency keys, and return free slot numbers by key, at most one per job that needs a slot now."""
         limits = [self._limit(candidate) for candidate in self._candidates if candidate.needs_slot_now]
         if not limits:
             return {}

@@ -39,7 +39,11 @@ Row = TypeVar("Row", _SucceededRow, _FailedRow)
 
 
 class _SettledJob(NamedTuple):
-    """The result row of a job whose outcome was just stored, with named columns. Used only with constraints or batches."""
+    """
+    The row that storing a job's outcome returns, with named columns.
+
+    It is used only if jobs have a uniqueness key, a limit or an idempotent handler, or belong to a batch.
+    """
 
     id: int
     discarded: bool
@@ -54,8 +58,8 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
     """
     Archive jobs that ran successfully, and return the ids of those that this worker still had leased.
 
-    A job's event claim is completed in the same transaction. If another run has taken over that claim, this run's result
-    is not stored. `now` is the current monotonic time.
+    For an idempotent event handler, the same transaction marks its claim on the event as completed. If another run has
+    taken over that claim, this run's result is not stored. `now` is the current monotonic time.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -156,7 +160,11 @@ def give_up(gave_up: Sequence[DeadLettered], now: float) -> dict[int, bool]:
 
 
 class _ClaimsLost(Exception):
-    """Rolls back the archiving of successful jobs because other runs have taken over the events of the jobs in `ids`."""
+    """
+    Raised to roll back the archiving of successful event handler jobs, because other runs now handle their events.
+
+    `ids` lists the jobs whose idempotency claims were taken over.
+    """
 
     def __init__(self, ids: set[int]) -> None:
         self.ids = ids

@@ -11,8 +11,8 @@ Before it runs, the job must claim the pair (event, handler). The existing claim
 | Live, held by this job, a missing job or a job being discarded | Wait for it to expire: this may be the event's only job |
 | Completed, according to the database or this process's cache | Skip |
 
-A job that must wait is rescheduled. A suspect (a job whose previous worker crashed or stopped responding) stays with its
-worker instead, because the delayed table has no suspect flag.
+A job that must wait is rescheduled. A suspect (a job whose previous run was cut off by a crash or an expired lease)
+stays with its worker instead, because the delayed table has no suspect flag.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class EventDecisions:
         """Send the signals for these decisions and return the result. Call this after the commit."""
         may_be_rolled_back = connections[database()].in_atomic_block  # True inside a TestCase, for example
         for delivery in (*self.picked.skipped, *self.picked.waiting, *self.picked.lost):
-            delivery.ended = True  # The row is gone on purpose: the heartbeat must not report a lost lease.
+            delivery.ended = True  # The job's row was removed on purpose: the heartbeat must not report a lost lease.
         for delivery, age in self.taken_over:
             signals.claim_taken_over.send_robust(sender=None, delivery=delivery, age=age)
         for delivery, reason, claim_age in self.skipped:
@@ -70,7 +70,7 @@ class EventDecisions:
 
 
 def find_existing(deliveries: Sequence[Delivery]) -> dict[Key, EventClaim]:
-    """Read the existing claims on these jobs' events without locking. Skip the events cached as completed."""
+    """Read the idempotency claims on these jobs' events without locking. Skip the events cached as already handled."""
     return claim_table.find(key_of(delivery) for delivery in deliveries if delivery not in completed)
 
 

@@ -1,4 +1,4 @@
-"""Take tokens for rate-limited jobs, and release the jobs that wait for one. See `django_pgbus.rates`."""
+"""Give rate-limited jobs their start times (tokens), and queue the jobs that wait for one. See `django_pgbus.rates`."""
 
 from __future__ import annotations
 
@@ -22,15 +22,20 @@ from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lifecycle.rows import ReadyRow, notify_ready
 from django_pgbus.tasks.rate_limits import BoundRate
 
-# The most keys that one commit hook handles. The periodic sweep handles the rest.
+# The most rate limit keys whose waiting jobs are queued after one commit. The periodic sweep handles the rest.
 MAX_KEYS_PER_CALL: Final = 1000
-# A token lies at least this many statement times ahead, because the transaction must end before the job can start.
+# A rate-limited job's start time lies in the future by at least this many times the duration of one SQL statement,
+# because the transaction that assigns it must end before the job can start.
 STATEMENTS_UNTIL_START: Final = 3
 MAX_LEAD_SECONDS: Final = 0.5
 
 
 class TokenRequests:
-    """The rate-limited jobs of one transaction. Creating it locks their keys. Locks: rate_limits."""
+    """
+    Assigns start times (tokens) to the rate-limited jobs of one transaction.
+
+    Creating it locks the rows of their rate limit keys. Locks: rate_limits.
+    """
 
     def __init__(self, bound: Mapping[Delivery, BoundRate]) -> None:
         self._wanted = {
@@ -42,7 +47,7 @@ class TokenRequests:
 
     def take(self, deliveries: Iterable[Delivery], lead: float) -> dict[Delivery, str]:
         """
-        Set `start` on each of these jobs that gets a token. Return the rate key of each job that must wait.
+        Give each job a start time (token) in `start` if its rate limit allows. Return the keys of the jobs that must wait.
 
         A job that would expire before it starts takes no token and does not wait. It is marked as `too_late`.
         """
@@ -68,13 +73,13 @@ def deadline_of(delivery: Delivery) -> float | None:
 
 
 def lead_after(statement_seconds: float) -> float:
-    """Return how far ahead a token must lie, given how long one statement has just taken."""
+    """Return the minimum seconds from now to a rate-limited job's start, given how long one SQL statement just took."""
     return min(statement_seconds * STATEMENTS_UNTIL_START, MAX_LEAD_SECONDS)
 
 
 def replace_token(delivery: Delivery, bound: BoundRate) -> StartWindow | None:
     """
-    Take a new token for a claimed job that missed its start time. Return None if no token is due soon.
+    Get a new start time for a claimed, rate-limited job that missed its own. Return None if none is available soon.
 
     Locks: rate_limits.
     """
@@ -99,7 +104,7 @@ def replace_token(delivery: Delivery, bound: BoundRate) -> StartWindow | None:
 
 def release_due() -> float:
     """
-    Queue the waiting jobs whose tokens are due soon, and return the seconds until this is needed again.
+    Queue the waiting jobs that their rate limits will soon let start. Return the seconds until this is needed again.
 
     Locks: rate_limits (skipping), blocked_executions (skipping).
     """
@@ -116,7 +121,9 @@ def release_due() -> float:
 
 def release_expired() -> int:
     """
-    Queue the jobs that expired while they waited for a token, and return the count. The worker that claims one ends it.
+    Queue the jobs that expired while they waited for a rate limit, and return the count.
+
+    The worker that claims such a job archives it as expired.
 
     Locks: blocked_executions (skipping).
     """
@@ -132,10 +139,10 @@ def release_expired() -> int:
 
 def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
     """
-    Start releasing the jobs that wait for these rate keys, and return how many were queued at once.
+    Start moving the jobs that wait for these rate limit keys to their queues, and return how many were moved at once.
 
-    A key whose next release is already planned is left to the workers, unless `even_planned` is set. A key that stays
-    locked is left to the periodic sweep. Each group of keys is handled in a separate transaction.
+    A key that already has a time set for moving its next job is left to the workers, unless `even_planned` is set. A
+    key that stays locked is left to the periodic sweep. Each group of keys is handled in a separate transaction.
 
     Locks: rate_limits, blocked_executions (skipping).
     """
@@ -164,7 +171,7 @@ def _report_promoted(rows: Sequence[ReadyRow]) -> None:
 
 
 class _ReleaseHook:
-    """A commit hook that collects the rate keys for which a transaction has parked jobs."""
+    """A commit hook that collects the rate limit keys for which a transaction has stored waiting jobs."""
 
     __slots__ = ("has_run", "keys")
 
@@ -173,13 +180,17 @@ class _ReleaseHook:
         self.keys: set[str] = set()
 
     def run_after_commit(self) -> None:
-        """Start releasing the jobs of the collected keys."""
+        """Start moving the jobs that wait for the collected rate limit keys to their queues."""
         self.has_run = True
         release_keys(self.keys)
 
 
 def release_after_commit(keys: set[str]) -> None:
-    """Call `release_keys` after the caller's transaction commits, so that it never locks a rate key. Locks: none."""
+    """
+    After the caller's transaction commits, start queueing the jobs that wait for these rate limit keys.
+
+    This is deferred so that the caller's transaction never locks a rate limit's row. Locks: none.
+    """
     if not keys:
         return
     connection = connections[database()]

@@ -28,8 +28,8 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
     """
     Make due jobs ready, and return (queue, priority, suspect, position) for each delayed job that was moved.
 
-    Due jobs that still need a concurrency slot or a uniqueness key start to compete for it. Each of the two steps runs
-    in a separate transaction.
+    `suspect` is True if the job's previous run was cut off by a crash or an expired lease. Due jobs that still need a
+    concurrency slot or a uniqueness key start to compete for it. Each of the two steps runs in a separate transaction.
 
     Locks: delayed (skipping), blocked_executions (skipping).
     """
@@ -42,8 +42,9 @@ def hand_back(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool =
     """
     Requeue claimed jobs without counting an attempt, and return the ids of those that were still leased.
 
-    The jobs must not be running, unless `even_running` is set. In that case they keep their event claims until those
-    expire, so that a second run does not start before the first has been told to stop.
+    The jobs must not be running, unless `even_running` is set. In that case jobs of idempotent handlers keep their
+    claims on their events until those expire, so that a second run does not start before the first has been told to
+    stop.
 
     An (id, delivery) pair without a claim time matches any claim with that delivery number, so workers must always pass
     a full `Token`.
@@ -169,7 +170,9 @@ def _free_slots(
     seen: Sequence[SlotSnapshot], *, even_running: bool, only: Collection[tuple[int, int]] | None = None
 ) -> int:
     """
-    Free the given slots, and return how many were freed. If a worker has leased a slot's job, requeue the job first.
+    Free the given concurrency slots, and return how many were freed.
+
+    If a worker has leased the job that holds a slot, requeue that job first.
 
     A job with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists its (job id,
     delivery number).

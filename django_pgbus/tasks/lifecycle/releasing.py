@@ -1,5 +1,5 @@
 """
-Release the slots and keys that jobs hold, and move the jobs that wait for them to their queues ("promote" them).
+Release the concurrency slots and uniqueness keys that jobs hold, and queue ("promote") the jobs that wait for them.
 
 Requeueing is here too because the steps call each other: promoting a job may take a key from a job whose worker is
 unresponsive, which requeues that job and releases its other resources.
@@ -46,7 +46,7 @@ class _Requeue(NamedTuple):
     delivery: int
     claimed_at: int | None = None
     counted: bool = False  # whether the run counts as an attempt
-    suspect: bool = False  # whether to rerun the job in isolation
+    suspect: bool = False  # whether the job may have caused a crash, and so must be rerun in isolation
 
 
 class _KeyPromotion(NamedTuple):
@@ -94,7 +94,7 @@ def settled(
     ids: jobs that have ended. They release everything.
     waiting: jobs that will run again. They keep their slot (without its lease) and their `until_executed` key.
     succeeded, failed: one batch id per job, to be counted; None for a job outside a batch.
-    claimed: (id, delivery) of event deliveries that ended without handling their event.
+    claimed: (job id, delivery number) of idempotent handlers' runs that ended without handling their event.
 
     Locks: semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -110,7 +110,7 @@ def let_in_after_commit(
     semaphores: Iterable[str], unique_keys: Iterable[str] = (), batches: Iterable[int] = ()
 ) -> None:
     """
-    After the caller's transaction commits, queue the jobs that wait for these keys, as far as slots and keys are free.
+    After the caller's transaction commits, queue the jobs that wait for these concurrency or uniqueness keys, if free.
 
     The given batches are finished then too, if all their jobs have ended. Outside a transaction, both happen
     immediately. With autocommit off, Django runs no commit hooks, and the periodic sweeps do this work instead.
@@ -270,7 +270,8 @@ def _requeue(
     """
     Requeue claimed jobs, and return the ids of the requeued jobs. Jobs with a discard request are archived instead.
 
-    `error_message` is stored for runs that count as an attempt. With `keeps_claims`, event claims are not released.
+    `error_message` is stored for runs that count as an attempt. With `keeps_claims`, the jobs of idempotent handlers
+    keep their claims on their events.
     """
     if not rows:
         return []

@@ -107,7 +107,7 @@ class Scrubber:
         return match[0]
 
     def _mask_remaining(self, word: str) -> str:
-        """Mask a whole word if it holds further secrets in another encoding."""
+        """Mask a whole word if, after the known matches are masked, it still holds a secret in another encoding."""
         once = unquote_plus(word)
         return MASK if any(map(self._contains, (once, unquote(unquote(word)), unquote_plus(once)))) else word
 

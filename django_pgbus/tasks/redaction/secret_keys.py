@@ -57,17 +57,25 @@ def _fold(text: str) -> str:
 
 
 def reference(key: str, name: str) -> str:
-    """Return the identifier of a stored key for links and MCP tools: encrypted if its `name` is masked, else the key."""
+    """
+    Return how admin links and MCP tools refer to a uniqueness or concurrency key.
+
+    If the key's display `name` masks a secret, this is the encrypted key. Otherwise it is the key itself.
+    """
     return _encrypt(key) if MASK in name else key
 
 
 def for_log(key: str) -> str:
-    """Return a stored key for logging when its job is unknown. It is encrypted if any task could put secrets in keys."""
+    """
+    Return a uniqueness or concurrency key for logging when its job is unknown.
+
+    The key is encrypted if any task could put sensitive arguments in its keys.
+    """
     return _encrypt(key) if declaring_tasks else key
 
 
 def resolve(text: str) -> str:
-    """Decrypt a reference to its stored key. Any other string is returned unchanged."""
+    """Return the stored key for an encrypted identifier from `reference()`. Any other string is returned unchanged."""
     if not text.startswith(PREFIX):
         return text
     try:
