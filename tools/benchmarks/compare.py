@@ -1,21 +1,27 @@
 """
-Compare the cost of a no-op drain and of an enqueue in two versions of the package.
+Compare the processor time of a no-op drain and of an enqueue in versions of the package.
 
-    python3 dev.py run -m tools.benchmarks.compare OLD [NEW] [--rounds N] [--jobs N]
+    python3 dev.py run -m tools.benchmarks.compare OLD [NEW ...] [--rounds N] [--jobs N]
 
 A version is a git revision or the folder of a checkout. NEW defaults to this checkout, uncommitted changes included. Only
-`django_pgbus/` is taken from each version: both run this checkout's benchmark project in this interpreter, and they
-alternate in each round. The figures are medians in microseconds per job, so a ratio above 1 means that NEW is slower. On a
-busy machine, trust processor time (`drain: worker`) rather than wall time.
+`django_pgbus/` is taken from each version: all run this checkout's benchmark project in this interpreter.
+
+A shared machine can change its speed by a factor of two from one second to the next. The versions therefore run at the same
+time on one core, each with its own database, so that they all see the same speed. Each figure is the median over the rounds
+of a version's processor time divided by OLD's: above 1 means slower. The bare inserts do not use the package, so their
+ratios show the remaining noise.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 import shutil
 import subprocess
 import tempfile
-from dataclasses import replace
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from tools.benchmarks import drains
@@ -24,33 +30,69 @@ from tools.benchmarks.figures import median, rounded
 from tools.benchmarks.server import Database, Server
 from tools.benchmarks.systems import OURS, ROOT, System
 
-SECONDS = 2.0  # of enqueueing
-PATIENCE = 120.0  # seconds without a start: others may keep the processors busy
+ENQUEUE_SECONDS = 8.0
+STALL_SECONDS = 120.0  # the longest wait for a job to start, which is long because the workers share a core
+
+Costs = dict[str, float]  # microseconds of processor time per job, by measurement
+
+
+@dataclass(frozen=True)
+class Version:
+    """One version of the package, and its measurements."""
+
+    system: System
+    counters: Counters
+
+    def install(self, database: Database) -> None:
+        """Create the tables, after checking that this version is the one that gets imported."""
+        imported = Path(self.system.run(self.counters, database, "package_folder"))
+        if not imported.samefile(self.system.package):
+            raise SystemExit(f"Expected django_pgbus to be imported from {self.system.package}, got {imported}.")
+        self.system.run(self.counters, database, "install")
+
+    def enqueue(self, database: Database) -> Costs:
+        """Measure each way to enqueue."""
+        module = "tools.benchmarks.project.enqueueing"
+        return self.system.run(self.counters, database, "processor", ENQUEUE_SECONDS, module=module)
+
+    def fill(self, database: Database, jobs: int) -> None:
+        """Replace the queue's content with a backlog."""
+        with database.connect() as connection:
+            connection.execute("TRUNCATE pgbus_messages")
+        self.counters.clear()
+        self.system.run(self.counters, database, "send_many", jobs)
+        database.settle()
+
+    def drain(self, database: Database, jobs: int) -> Costs:
+        """Measure a worker that empties the queue."""
+        return {"drain: worker": drains.drain(self.system, self.counters, database, jobs).worker_us}
 
 
 def main() -> None:
-    made = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    made.add_argument("old", help="a git revision, or the folder of a checkout")
-    made.add_argument("new", nargs="?", default=str(ROOT), help="the same (default: this checkout)")
-    made.add_argument("--rounds", type=int, default=5)
-    made.add_argument("--jobs", type=int, default=30_000)
-    asked = made.parse_args()
-    drains.PATIENCE = PATIENCE  # type: ignore[misc]
-    versions = [asked.old, asked.new]
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("old", help="a git revision, or the folder of a checkout")
+    parser.add_argument("new", nargs="*", default=[str(ROOT)], help="the same (default: this checkout)")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--jobs", type=int, default=80_000)
+    options = parser.parse_args()
+    drains.PATIENCE = STALL_SECONDS  # type: ignore[misc]
+    names = [options.old, *options.new]
     with tempfile.TemporaryDirectory(prefix="pgbus-bench-") as folder:
-        systems = [
-            replace(OURS, name=f"pgbus_{number}", package=copy_package(version, Path(folder, f"version{number}")))
-            for number, version in enumerate(versions)
+        versions = [
+            Version(
+                replace(OURS, name=f"pgbus_{number}", package=copy_package(name, Path(folder, f"version{number}"))),
+                Counters(Path(folder, f"run{number}")),
+            )
+            for number, name in enumerate(names)
         ]
-        found: dict[str, list[dict[str, float]]] = {system.name: [] for system in systems}
-        server, counters = Server.open(), Counters(Path(folder) / "run")
+        server = Server.open()
         try:
-            for number in range(asked.rounds):
-                for system in systems if number % 2 else reversed(systems):
-                    found[system.name].append(one(system, server, counters, asked.jobs))
+            if hasattr(os, "sched_setaffinity"):  # Child processes inherit it. PostgreSQL is already running.
+                os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
+            rounds = [measure(versions, server, options.jobs) for _ in range(options.rounds)]
         finally:
             server.close()
-    tell(versions, list(found.values()))
+    print_ratios(names, rounds)
 
 
 def copy_package(version: str, folder: Path) -> Path:
@@ -66,33 +108,25 @@ def copy_package(version: str, folder: Path) -> Path:
     return folder
 
 
-def one(system: System, server: Server, counters: Counters, jobs: int) -> dict[str, float]:
-    """Return what a job costs in a fresh database, in microseconds."""
-
-    def install(database: Database) -> None:
-        imported = Path(system.run(counters, database, "package_folder"))
-        if not imported.samefile(system.package):
-            raise SystemExit(f"Expected django_pgbus to be imported from {system.package}, got {imported}.")
-        system.run(counters, database, "install")
-
-    with server.fresh(system.name, install) as database:
-        spent = system.run(counters, database, "processor", SECONDS, module="tools.benchmarks.project.enqueueing")
-        with database.connect() as connection:
-            connection.execute("TRUNCATE pgbus_messages")
-        counters.clear()
-        system.run(counters, database, "send_many", jobs)
-        database.settle()
-        drained = drains.drain(system, counters, database, jobs)
-        return {"drain: worker": drained.worker_us, "drain: in all (wall)": 1e6 / drained.rate, **spent}
+def measure(versions: list[Version], server: Server, jobs: int) -> list[Costs]:
+    """Run one round in fresh databases, with all versions at once."""
+    with ExitStack() as stack, ThreadPoolExecutor(len(versions)) as threads:
+        databases = [stack.enter_context(server.fresh(one.system.name, one.install)) for one in versions]
+        enqueued = list(threads.map(Version.enqueue, versions, databases))
+        for version, database in zip(versions, databases, strict=True):
+            version.fill(database, jobs)
+        drained = threads.map(Version.drain, versions, databases, [jobs] * len(versions))
+        return [first | second for first, second in zip(drained, enqueued, strict=True)]
 
 
-def tell(versions: list[str], found: list[list[dict[str, float]]]) -> None:
-    """Print the medians of each version and their ratio."""
-    print(f"us a job: {', '.join(versions)}, ratio")
-    for name in found[0][0]:
-        medians = [median(round[name] for round in rounds) for rounds in found]
-        ratio = medians[-1] / medians[0] if medians[0] and medians[-1] is not None else None
-        print("".join(f"{rounded(value, 1):>10}" for value in medians), f"{rounded(ratio, 3):>8}  {name}")
+def print_ratios(names: list[str], rounds: list[list[Costs]]) -> None:
+    """Print the first version's median cost, and the median ratio of each other version to it."""
+    print(f"Microseconds per job for {names[0]}, then ratios for {', '.join(names[1:])}")
+    for measurement in rounds[0][0]:
+        costs = [[version[measurement] for version in one_round] for one_round in rounds]
+        ratios = [median(row[number] / row[0] for row in costs) for number in range(1, len(names))]
+        columns = [rounded(median(row[0] for row in costs), 1), *(rounded(ratio, 3) for ratio in ratios)]
+        print("".join(f"{column:>10}" for column in columns), measurement, sep="  ")
 
 
 if __name__ == "__main__":
