@@ -29,8 +29,8 @@ MAX_KEYS_PER_PROMOTION: Final = 500
 MAX_JOBS_PER_KEY: Final = 100
 # The most jobs that one sql.PROMOTE statement moves. It is small because the statement searches its arrays for every job.
 MAX_ROWS_PER_STATEMENT: Final = 500
-# A transaction takes advisory locks to show other transactions which semaphore rows it is inserting. It takes at most
-# this many, because PostgreSQL's lock table is small, and all sessions share it.
+# A transaction takes advisory locks to show other transactions which concurrency keys it is inserting rows for. It takes
+# at most this many, because PostgreSQL's lock table is small, and all sessions share it.
 MAX_ADVISORY_LOCKS: Final = 100
 # The limit passed to SQL for a task that no longer declares one: PostgreSQL's largest integer.
 UNLIMITED: Final = 2**31 - 1
@@ -84,7 +84,7 @@ class SlotSnapshot(NamedTuple):
 
 
 class PromotableKey(NamedTuple):
-    """A concurrency key with a free slot and a job waiting for it. `created` is True if its semaphore row exists."""
+    """A concurrency key with a free slot and a job waiting for it. `created` is True if the key has a `Semaphore` row."""
 
     terms: DeclaredLimit
     created: bool

@@ -34,7 +34,7 @@ MAX_WAITERS: Final = 10_000
 
 
 class Lease(StrEnum):
-    """The state of the job that holds a slot."""
+    """The state of the job that holds a concurrency slot."""
 
     BEATING = "beating"  # the job is running, and its worker keeps renewing the lease
     WAITING = "waiting"  # the job waits for a worker or for its next attempt, so it needs no lease
@@ -72,7 +72,7 @@ class SlotHolder:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backend:
     """
-    The database session whose open transaction has locked a semaphore row.
+    The database session whose open transaction has locked the row of a concurrency key.
 
     `since` is the start of that transaction, or None if our database role is not allowed to see it.
     """

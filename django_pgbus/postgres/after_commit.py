@@ -23,7 +23,7 @@ H = TypeVar("H", bound=CommitHook)
 
 def shared_hook(connection: Any, make: Callable[[], H]) -> H:
     """
-    Return the transaction's hook of the kind that `make` creates, registering a new one if needed.
+    Return the transaction's `on_commit` hook of the kind that `make` creates, registering a new one if needed.
 
     Call this only inside a transaction. An existing hook is reused if it is still registered and the caller is inside
     every savepoint that the hook was registered in. The hook is then certain to run if the caller's writes commit. A

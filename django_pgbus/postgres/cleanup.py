@@ -38,7 +38,7 @@ def close(connection: Any) -> None:
 
 @contextlib.contextmanager
 def shared(connection: Any) -> Iterator[None]:
-    """Allow this thread to use a connection of another thread."""
+    """Allow this thread to use a database connection that belongs to another thread."""
     connection.inc_thread_sharing()
     try:
         yield

@@ -17,7 +17,8 @@ T = TypeVar("T")
 Transition = Callable[[Sequence[Item], str | None], T]
 
 BATCH_LOCK_TIMEOUT = "100ms"  # the `lock_timeout` when all items are updated in one transaction
-ITEM_LOCK_TIMEOUT = "1ms"  # the `lock_timeout` when that has timed out, and each item is retried separately
+# The `lock_timeout` for retrying each item separately, after the update of all items timed out.
+ITEM_LOCK_TIMEOUT = "1ms"
 
 
 def set_lock_timeout(lock_timeout: str | None) -> None:

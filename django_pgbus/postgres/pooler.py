@@ -38,7 +38,7 @@ class LocalSettingsWrapper:
         connection.execute_wrappers.append(self)
 
     def take(self, settings: dict[str, str]) -> None:
-        """Add settings to those that are sent with each statement."""
+        """Add session settings to those that are sent as SET LOCAL commands before each statement."""
         self._settings |= {
             TRANSACTION_EQUIVALENTS.get(name, name): value
             for name, value in settings.items()

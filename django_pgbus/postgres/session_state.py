@@ -92,7 +92,7 @@ def state_of(session: Any) -> SessionState | None:
 
 
 def mark_changed(session: Any) -> None:
-    """Record that the session must not serve another job."""
+    """Record that a job has changed this database session, so that no other job uses it."""
     session.pgbus_state.changed = True
     # Mark the connection as expired, so that psycopg's pool replaces it when it is returned, even by the job itself.
     session._expire_at = 0.0

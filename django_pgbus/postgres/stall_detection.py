@@ -91,7 +91,11 @@ class StallDetector:
             self.silent_for = 0.0
 
     def _watched(self, gen: Generator[Any, Any, Any]) -> Generator[Any, Any, Any]:
-        """Wrap psycopg's wait generator to count timed-out polls. psycopg sends a false value after each such poll."""
+        """
+        Wrap the generator with which psycopg waits for a reply, to measure how long the server has been silent.
+
+        psycopg sends the generator a false value each time its poll of the socket times out.
+        """
         silence = None
         try:
             wait_for = next(gen)
@@ -106,7 +110,7 @@ class StallDetector:
             return done.value
 
     def _silence(self) -> Generator[None]:
-        """Yield once per timed-out poll, and raise `NoAnswer` when the connection is found to be dead."""
+        """Yield each time a poll of the socket times out, and raise `NoAnswer` once the connection is found to be dead."""
         self.silent_for = 0.0
         unconfirmed = 0
         while unconfirmed < MAX_FAILED_CHECKS:

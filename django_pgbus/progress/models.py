@@ -10,12 +10,13 @@ class StoredProgress(models.Model):
 
     # Not a foreign key, because a job moves between tables.
     job_id = models.BigIntegerField(primary_key=True)
-    delivery = models.IntegerField()  # the claim that reported it
+    delivery = models.IntegerField()  # identifies the run of the job that reported this progress
     done = models.BigIntegerField()
     total = models.BigIntegerField()
     message = models.TextField()
     updated_at = models.DateTimeField()
-    # When the sweep next checks whether the job still exists. Reports leave it unchanged, so that they are HOT updates.
+    # When the periodic cleanup next checks whether the job still exists. Progress reports leave this column unchanged, so
+    # that PostgreSQL can store them as heap-only (HOT) updates.
     check_at = models.DateTimeField()
 
     class Meta:

@@ -2,9 +2,9 @@
 
 from django_pgbus.postgres.statement import Statement
 
-# Stores the reports of claims that still hold their job. A transactional job archives itself before its last report is
-# stored, so the claim that archived a job counts too. The job's row is not locked, and a newer claim can report between
-# the check and the write. The condition of the update keeps that newer report.
+# Stores progress reports, but only from runs that still hold their job. A transactional job is archived before its last
+# report is stored, so reports from the run that archived a job are accepted too. The job's row is not locked, so a newer
+# run can report between the check and the write. The condition of the update keeps that newer report.
 STORE = Statement(
     sql="""
     INSERT INTO pgbus_progress AS progress (job_id, delivery, done, total, message, updated_at, check_at)
@@ -38,8 +38,8 @@ STORE = Statement(
     locks=("progress",),
 )
 
-# Reads the progress of running and finished jobs, if their latest claim reported it. A job that waits to run again has
-# none, because its next run starts from the beginning.
+# Reads the progress of running and finished jobs, if it was reported by their latest run. A job that waits to run again
+# has no progress, because its next run starts from the beginning.
 READ = Statement(
     sql="""
     SELECT progress.job_id, progress.done, progress.total, progress.message, progress.updated_at
@@ -53,8 +53,8 @@ READ = Statement(
     """
 )
 
-# Checks the rows that are due. Deletes those that READ can no longer return, and postpones the others by a day, so that
-# long-lived jobs such as dead letters cannot fill every batch.
+# Cleans up the progress rows that are due for a check. Deletes those that READ can no longer return, and postpones the
+# check of the others by a day, so that long-lived jobs such as dead letters cannot fill every batch.
 PURGE = Statement(
     sql="""
     WITH due AS MATERIALIZED (

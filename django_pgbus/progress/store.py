@@ -15,7 +15,7 @@ from django_pgbus.postgres.arrays import numbers, texts
 from django_pgbus.progress import sql
 from django_pgbus.queues.message import Delivery, ProgressReport, token_arrays
 
-MAX_ROWS: Final = 5_000  # the most rows that one run of the sweep checks
+MAX_ROWS: Final = 5_000  # the most progress rows that one call of `purge()` checks
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,8 +34,8 @@ class JobProgress:
 
 
 def write(reports: Mapping[Delivery, ProgressReport]) -> None:
-    """Store the reports of the claims that still hold their job. Locks: progress."""
-    # One statement cannot update a row twice, so keep only the latest claim of each job.
+    """Store progress reports, ignoring those from runs that no longer hold their job. Locks: progress."""
+    # One statement cannot update a row twice, so keep only the report from each job's latest run.
     deliveries = list({one.id: one for one in sorted(reports, key=lambda one: one.token)}.values())
     sql.STORE.count(
         **token_arrays(deliveries),

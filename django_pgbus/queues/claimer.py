@@ -53,7 +53,7 @@ class Floor:
     claimed: deque[tuple[float, int]] = field(default_factory=deque)
 
     def record_claim(self, began: float, position: int) -> None:
-        """Record that the claim that started at `began` returned this position."""
+        """Record that a claim, which started at the time `began`, returned a job at this queue position."""
         if not self.claimed or position > self.claimed[-1][1]:
             self.claimed.append((began, position))
 
@@ -90,7 +90,7 @@ class PollResult:
     looked: bool = False
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
-    release_in: float = float("inf")  # seconds until jobs that wait for a rate limit must be released
+    release_in: float = float("inf")  # seconds until jobs that wait for a rate limit must be moved back to their queues
 
 
 class Claimer:
@@ -114,13 +114,21 @@ class Claimer:
         self._server = server
 
     def lower(self, level: Level, position: int) -> None:
-        """Move the scan start back so that the next claim finds `position`. Do not call this during a claim."""
+        """
+        Make the next claim scan from early enough to find the job at this queue position.
+
+        Do not call this during a claim.
+        """
         if floor := self.floors.get(level):
             floor.lower(position - 1)
             floor.base = min(floor.base, position - 1)
 
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
-        """Claim up to `limit` jobs, in the order of `levels` and then by position. Locks: messages (skipping)."""
+        """
+        Claim up to `limit` jobs, in the order of `levels` (queues and priorities), and then in queue order.
+
+        Locks: messages (skipping).
+        """
         began = time.monotonic()
         floors = [self.floors.setdefault(level, Floor()).floor for level in levels]
         rows = sql.CLAIM.tuples(
@@ -267,8 +275,8 @@ class Claimer:
                         polled.expired_leases.append(id)
         if self._leased_below_base:
             self._leased_below_base = still_leased
-        # No new job can appear at or below the positions in `proven`. Only a poll that searched the queues can use
-        # these positions, so other polls leave the saved checkpoints in place.
+        # `proven` holds the queue positions at or below which no new job can appear. Only a poll that searched the queues
+        # can use them, so other polls leave them for later.
         proven = self._pop_proven_floors(xmin) if rescanned else {}
         for level, live in below.items():
             floor = self.floors[level]

@@ -100,8 +100,9 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
             # decides who may run the job.
             delivery.confirmed_at = sent
     constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed]
-    # Run the callbacks before marking jobs as discarded or superseded. Each mark is reported only once, so the report
-    # would be lost if a callback raised an exception afterwards.
+    # Run the `on_renewed` callbacks before marking jobs as discarded or as having lost their lease. Each such job is
+    # returned to the caller only once, so the caller would never learn of it if a callback raised an exception
+    # afterwards.
     if constrained:
         for renew_more in on_renewed:
             renew_more(constrained)

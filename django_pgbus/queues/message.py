@@ -42,7 +42,11 @@ class StartWindow(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class ProgressReport:
-    """One call of report_progress(). Each call makes a new object, so that another thread never reads half of one."""
+    """
+    The values from one call of report_progress().
+
+    Each call makes a new object, so that another thread never reads a mix of old and new values.
+    """
 
     done: int
     total: int
@@ -70,7 +74,7 @@ class Delivery:
     payload: str = field(repr=False)
     errors: str | None = field(repr=False)
     enqueued_at: datetime
-    confirmed_at: float  # monotonic time just before the last successful claim or renewal was sent
+    confirmed_at: float  # monotonic time just before the last successful claim or lease renewal was sent
     claimed_at: int = 0  # by the database's clock, in microseconds since 1970
     lease: float = float("inf")  # the lease's length in seconds, counted from `confirmed_at`
     constraints: str | None = None  # JSON with the job's uniqueness key and limit; see tasks/constraints.py
@@ -93,7 +97,7 @@ class Delivery:
     start: StartWindow | None = None  # set when the job's rate limit has given it a start time
     too_late: bool = False  # the job would expire before its rate limit lets it start, so it must not run
     claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
-    progress: ProgressReport | None = None  # the latest report of this run
+    progress: ProgressReport | None = None  # what this run last passed to report_progress()
 
     @property
     def queue(self) -> str:

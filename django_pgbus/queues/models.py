@@ -234,8 +234,8 @@ class QueueState(models.Model):
     queue = models.CharField(_("queue"), max_length=200, primary_key=True)
     paused_at = models.DateTimeField(_("paused at"), null=True)
     paused_by = models.CharField(_("paused by"), max_length=200, db_default="")
-    # A timed pause has its own columns and leaves `paused_at` NULL. A manual pause therefore never ends by itself, even if
-    # it was made by a release that does not know these columns.
+    # A pause with an end time has its own columns and leaves `paused_at` NULL. A pause without an end time therefore
+    # never ends by itself, even if it was made by an older pgbus release that does not know these columns.
     timed_pause_at = models.DateTimeField(null=True)
     paused_until = models.DateTimeField(null=True)
 

@@ -28,7 +28,7 @@ COALESCE_SECONDS: Final = 0.050  # seconds
 # A row in `pgbus_levels` tells workers that a queue and priority are in use. A process writes each such row at most
 # once in this interval.
 LEVEL_CACHE_SECONDS: Final = 60.0
-# The notification that makes workers read the cancel requests for their jobs.
+# The notification that tells workers to check whether any of their jobs was cancelled.
 CANCELLED: Final = ["cancel"]
 
 

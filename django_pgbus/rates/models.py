@@ -10,18 +10,21 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class RateLimit(models.Model):
-    """The state of one rate key. A transaction must lock this row to take tokens or to release waiting jobs."""
+    """The state of one rate limit key. A transaction must lock this row to assign start times or to queue waiting jobs."""
 
     key = models.TextField(_("key"), primary_key=True)
     # The readable form of the key, if `key` is a hash or contains a secret (which is masked here). Otherwise empty.
     name = models.TextField(_("original key"), db_default="")
-    # The limit that was last applied, for display. Tokens are spaced by the limit in the running code.
+    # The limit that was last applied, stored only for display. Workers enforce the limit that their own code declares.
     starts = models.IntegerField(null=True)
     period = models.FloatField(null=True)
     burst = models.IntegerField(null=True)
-    next_at = models.DateTimeField(db_default=ClockTimestamp())  # when the next token is due, ignoring `burst`
-    wake_at = models.DateTimeField(null=True)  # when to release more jobs; NULL if no job of an active queue waits
-    released = models.JSONField(null=True)  # the ids of the jobs that were released and have not taken a token yet
+    # The earliest start time for the next job, ignoring `burst`.
+    next_at = models.DateTimeField(db_default=ClockTimestamp())
+    # When to move more waiting jobs to their queues. NULL if no job of an unpaused queue is waiting.
+    wake_at = models.DateTimeField(null=True)
+    # The ids of the jobs that were moved to their queues and have not been given a start time yet.
+    released = models.JSONField(null=True)
 
     class Meta:
         db_table = "pgbus_rate_limits"

@@ -13,8 +13,8 @@ MAX_BURST: Final = 10_000
 MIN_PER_SECONDS: Final = 0.001
 MAX_PER_SECONDS: Final = 366 * 86400
 
-# A job cannot start at the exact time of its token. Tokens are spaced as if the period were longer by this allowance, so
-# that a late start followed by punctual ones still keeps to the limit.
+# A job always starts a little after the start time that it was given. Start times are spaced as if the period were longer
+# by this fraction, so that a late start followed by punctual ones still keeps to the limit.
 ALLOWANCE_SHARE: Final = 0.03
 MIN_ALLOWANCE_SECONDS: Final = 0.03
 MAX_ALLOWANCE_SECONDS: Final = 1.0
@@ -43,24 +43,24 @@ class Rate:
 
     @property
     def allowance(self) -> float:
-        """Return how many seconds after its token a job can start without breaking the limit."""
+        """Return how many seconds after its assigned start time a job can start without breaking the limit."""
         return min(max(self.seconds * ALLOWANCE_SHARE, MIN_ALLOWANCE_SECONDS), MAX_ALLOWANCE_SECONDS)
 
     @property
     def interval(self) -> float:
-        """Return the seconds between two tokens."""
+        """Return the seconds between two consecutive job starts."""
         return (self.seconds + self.allowance) / self.to
 
     def token_at(self, next_at: float, now: float) -> float:
-        """Return the time of the next token, given the key's `next_at`."""
+        """Return the start time for the next job, given the `next_at` timestamp stored for the rate limit key."""
         return max(now, next_at - (self.burst - 1) * self.interval)
 
     def advance(self, next_at: float, now: float, tokens: int = 1) -> float:
-        """Return the key's `next_at` after this many tokens have been taken."""
+        """Return the rate limit key's new `next_at` timestamp after this many jobs have been given start times."""
         return max(next_at, now) + tokens * self.interval
 
     def tokens_within(self, seconds: float, next_at: float, now: float) -> int:
-        """Return how many tokens are due from now until `seconds` later."""
+        """Return how many jobs the rate limit allows to start within the next `seconds`."""
         return max(0, math.floor((seconds - max(0.0, next_at - now)) / self.interval) + self.burst)
 
 

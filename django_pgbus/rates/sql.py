@@ -2,8 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# Lock the rows of these keys, creating the missing ones. The update changes nothing, but it makes the statement return
-# the latest version of a row that it had to wait for.
+# Lock the rows of these rate limit keys, creating the missing ones. The update changes nothing, but it makes the
+# statement return the latest version of a row that it had to wait for.
 LOCK = Statement(
     sql="""
     INSERT INTO pgbus_rate_limits AS rate (key, next_at)
@@ -18,7 +18,8 @@ LOCK = Statement(
     locks=("rate_limits",),
 )
 
-# Lock the keys whose next release is due. A locked row is skipped, and is still due at the caller's next try.
+# Lock the rate limit keys whose waiting jobs are due to be moved to their queues. A locked row is skipped, and is still
+# due at the caller's next try.
 LOCK_DUE = Statement(
     sql="""
     SELECT rate.key, rate.name, rate.starts, rate.period, rate.burst, rate.released::text AS released,
@@ -87,7 +88,8 @@ FIRST_WAITING = Statement(
     """
 )
 
-# Of these released jobs, find those that are still on their way to a token.
+# Of these jobs, which were moved to their queues after waiting for a rate limit, find those that are still to be given a
+# start time.
 STILL_QUEUED = Statement(
     sql="""
     SELECT message.id
@@ -160,7 +162,7 @@ LOCK_EXPIRED = Statement(
     locks=("blocked_executions",),
 )
 
-# Of these keys, find those for which no release is planned.
+# Of these rate limit keys, find those with no time set for moving waiting jobs to their queues.
 UNPLANNED = Statement(
     sql="""
     SELECT wanted.key
@@ -171,7 +173,8 @@ UNPLANNED = Statement(
     """
 )
 
-# Delete keys that have been idle for a minute. A missing row means the same as one whose `next_at` has passed.
+# Delete rate limit keys that have been idle for a minute. This is safe: a missing row lets the next job start at once, as
+# does a row whose `next_at` has passed.
 DELETE_IDLE = Statement(
     sql="""
     DELETE FROM pgbus_rate_limits AS rate

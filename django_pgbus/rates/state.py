@@ -1,4 +1,4 @@
-"""Lock, read and save the rows of rate keys."""
+"""Lock, read and save the database rows of rate limit keys."""
 
 from __future__ import annotations
 
@@ -53,7 +53,8 @@ class _DatabaseClock:
     def measure(self, sent: float, database_time: float, received: float) -> None:
         """Record that the database's clock showed `database_time` between two monotonic times."""
         offset, expires = self._sample
-        # An offset outside these bounds is either improved on, or wrong because a clock was set or the server changed.
+        # Replace the stored offset between the two clocks if it is too old or outside these bounds. In the latter case,
+        # either this measurement is more precise, or a clock was set or the server changed.
         if received > expires or not sent - database_time <= offset <= received - database_time:
             self._sample = (received - database_time, received + CLOCK_SAMPLE_SECONDS)
 
@@ -76,7 +77,11 @@ def lock(keys: Iterable[str]) -> dict[str, KeyState]:
 
 
 def lock_due(limit: int) -> dict[str, KeyState]:
-    """Lock up to `limit` keys whose next release is due, and return their states. Locks: rate_limits (skipping)."""
+    """
+    Lock up to `limit` rate limit keys whose waiting jobs are due to be queued, and return their states.
+
+    Locks: rate_limits (skipping).
+    """
     return {row.key: KeyState.from_row(row) for row in sql.LOCK_DUE.rows(limit=limit)}
 
 

@@ -17,7 +17,7 @@ MAX_COUNTED_PER_KEY: Final = 10_000
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RateStats:
     """
-    One rate key.
+    The current state of one rate limit key.
 
     rate: the limit that was last applied to the key, or None if none has been yet.
     next_in: the seconds until the next token that no job has taken.

@@ -2,7 +2,8 @@
 
 from django_pgbus.postgres import Statement
 
-# The keys whose next release is soonest, then the idle keys that were used last. With `keys`, only those keys.
+# List the rate limit keys: first those whose waiting jobs will be queued soonest, then the most recently used idle keys.
+# If `keys` is given, list only those.
 KEYS = Statement(
     sql="""
     SELECT rate.key, rate.name, rate.starts, rate.period, rate.burst, waiting.number, waiting.sample,

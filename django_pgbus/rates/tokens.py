@@ -1,4 +1,4 @@
-"""Take tokens. A token is the right to start one attempt at an exact time."""
+"""Give rate-limited jobs their start times. A *token* is the right to start one attempt at an exact time."""
 
 from __future__ import annotations
 
@@ -8,16 +8,21 @@ from django_pgbus.queues.message import StartWindow
 from django_pgbus.rates.policy import Rate
 from django_pgbus.rates.state import KeyState, clock
 
-# Tokens are handed out up to this many seconds ahead, so that one transaction can serve many starts.
+# Jobs are given start times up to this many seconds ahead, so that one transaction can serve many jobs.
 HORIZON_SECONDS: Final = 0.4
-# A job may use this share of the rate's allowance. The rest covers clock error and the way from the check to the call.
+# A job may start late by this fraction of the delay that its rate limit tolerates (`Rate.allowance`). The rest covers
+# clock error and the time between checking the clock and calling the task.
 USABLE_ALLOWANCE: Final = 0.8
-# A token must lie this long before the job's deadline, or the job could expire on its way to a thread.
+# A job's start time must be at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
 
 
 def is_too_late(state: KeyState, rate: Rate, deadline: float | None, lead: float) -> bool:
-    """Return whether a job expires before the next token. A job whose deadline is beyond the horizon may still wait."""
+    """
+    Return whether a job expires before the next start time that its rate limit allows.
+
+    A job whose deadline is further away than `HORIZON_SECONDS` may still wait.
+    """
     if deadline is None:
         return False
     now = state.now + lead
@@ -25,7 +30,11 @@ def is_too_late(state: KeyState, rate: Rate, deadline: float | None, lead: float
 
 
 def forgo(state: KeyState, job_id: int) -> None:
-    """Leave the token of a released job to the next waiting job. The caller must save `state`."""
+    """
+    Give up the start that the rate limit had set aside for this job, so that the next waiting job gets it.
+
+    The caller must save `state`.
+    """
     if job_id in state.released:
         state.released.remove(job_id)
         if state.wake_at is not None:
@@ -34,10 +43,10 @@ def forgo(state: KeyState, job_id: int) -> None:
 
 def take(state: KeyState, rate: Rate, job_id: int, lead: float = 0.0) -> StartWindow | None:
     """
-    Take a token for a claimed job and return when the job may start, or return None if the job must be parked.
+    Give a claimed job a start time under its rate limit, or return None if the job must wait outside its queue.
 
-    While other jobs wait, only a released job gets a token, so that none overtakes them. `lead` is the time that the
-    caller needs to commit. The caller must save `state`.
+    While other jobs wait, only a job that has already waited its turn gets a start time, so that none overtakes them.
+    `lead` is the time that the caller needs to commit. The caller must save `state`.
     """
     is_next = state.wake_at is None
     if job_id in state.released:
@@ -51,9 +60,10 @@ def take(state: KeyState, rate: Rate, job_id: int, lead: float = 0.0) -> StartWi
 
 def replace(state: KeyState, rate: Rate, missed: StartWindow, lead: float = 0.0) -> StartWindow | None:
     """
-    Take a token for a job that missed its start time, or return None if none is due soon. The caller must save `state`.
+    Give a new start time to a job that missed its own, or return None if the rate limit allows none soon.
 
-    The missed token is given back if it was the last one taken. Otherwise a slow rate would lose a whole interval.
+    The missed start time is given back if it was the last one assigned. Otherwise a slow rate would lose a whole
+    interval. The caller must save `state`.
     """
     if abs(state.next_at - missed.next_at) < min(1e-5, rate.interval / 2):
         state.next_at -= rate.interval

@@ -1,4 +1,4 @@
-"""Release the jobs that wait for a rate limit to their queues, shortly before their tokens are due."""
+"""Move ("release") the jobs that wait for a rate limit to their queues, shortly before they may start."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ from django_pgbus.rates import sql
 from django_pgbus.rates.policy import Rate
 from django_pgbus.rates.state import KeyState, save
 
-# A release covers the tokens of the next LEAD_SECONDS. This is less than `tokens.HORIZON_SECONDS`, so that a released job
-# gets a token when it is claimed.
+# Waiting jobs are moved to their queues if their rate limit lets them start within this many seconds. This is less than
+# `tokens.HORIZON_SECONDS`, so that such a job can be given its start time as soon as it is claimed.
 LEAD_SECONDS: Final = 0.3
-WAKE_LEAD_SECONDS: Final = 0.2  # the next release is planned this long before the first token that has no job yet
+# Move more waiting jobs to their queues this long before the first start time that has no job yet.
+WAKE_LEAD_SECONDS: Final = 0.2
 MIN_WAKE_SECONDS: Final = 0.05
-# While released jobs are unclaimed, check this often whether they still exist, since they may be discarded.
+# While jobs that were moved to their queues remain unclaimed, check this often whether they still exist, since they may
+# be discarded.
 RECHECK_SECONDS: Final = 1.0
-MAX_JOBS_PER_KEY: Final = 1000  # per release
-MAX_KEYS: Final = 100  # per transaction
-MAX_EXPIRED: Final = 1000  # per transaction
-# A release skips jobs that expire less than this long after its last token. In a backlog, the oldest job that has not
-# expired is always about to, so it would get every token and use none.
+MAX_JOBS_PER_KEY: Final = 1000  # the most waiting jobs of one rate limit key that are queued at a time
+MAX_KEYS: Final = 100  # the most rate limit keys that one transaction handles
+MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
+# When waiting jobs are moved to their queues, skip those that expire less than this long after the last of them would
+# start. In a backlog, the oldest unexpired job is always about to expire, so every start would otherwise go to a job that
+# cannot use it.
 MIN_SECONDS_LEFT: Final = 0.05
 
 # Returns the display name of a job's key and its current limit, given its task's path and its stored constraints (JSON).
@@ -30,7 +33,9 @@ RateLookup = Callable[[str, str], tuple[str, Rate | None]]
 
 def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
     """
-    Move as many waiting jobs to their queues as tokens are due soon, plan each key's next release, and return the new rows.
+    Queue the waiting jobs that their rate limit will soon allow to start, and return their new rows.
+
+    Also set the time at which each key's next jobs are queued.
 
     The caller has locked `states` in an earlier statement, so this sees every job that was parked before the lock.
 
@@ -63,7 +68,7 @@ def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
 
 
 def _last_token(state: KeyState, rate: Rate | None, count: int) -> float:
-    """Return when the last job starts if `count` more jobs are released."""
+    """Return when the last job would start if `count` more waiting jobs were moved to their queues."""
     if rate is None:
         return state.now
     return rate.token_at(rate.advance(state.next_at, state.now, len(state.released) + count - 1), state.now)
@@ -85,11 +90,11 @@ def _next_release(state: KeyState, rate: Rate | None) -> float:
 
 
 def next_release_in() -> float:
-    """Return the seconds until the next release of any key, or infinity if no job waits."""
+    """Return the seconds until jobs that wait for a rate limit must next be queued, or infinity if no job waits."""
     row = sql.NEXT_WAKE.row()
     return float("inf") if row is None else float(row.seconds)
 
 
 def unplanned(keys: Sequence[str]) -> list[str]:
-    """Return the keys for which no release is planned."""
+    """Return the rate limit keys that have no time set for moving waiting jobs to their queues."""
     return [key for (key,) in sql.UNPLANNED.tuples(keys=list(keys))] if keys else []

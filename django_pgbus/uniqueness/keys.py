@@ -51,7 +51,7 @@ def take(wanted: Iterable[KeyRequest]) -> set[int]:
 
 
 def hold(key: str, name: str, batch: int) -> bool:
-    """Take a key for a batch until the batch finishes. Return False if the key was already held. Locks: none."""
+    """Take a uniqueness key for a batch of jobs until it finishes. Return False if the key was already held. Locks: none."""
     return bool(sql.HOLD.tuples(key=key, name=name, holder=batch))
 
 

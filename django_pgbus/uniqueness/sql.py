@@ -34,7 +34,7 @@ TAKE = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Take a key for a batch. The batch holds the key from its creation until it finishes.
+# Take a uniqueness key for a batch of jobs. The batch holds the key from its creation until it finishes.
 HOLD = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
@@ -71,8 +71,8 @@ FREE = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Reserve keys for jobs that waited for them and are now queued, but that no worker has claimed yet. A reservation is a
-# row with a NULL `delivery`.
+# Reserve uniqueness keys for jobs that waited for them and are now queued, but that no worker has claimed yet. A
+# reservation is a row with a NULL `delivery`.
 RESERVE = Statement(
     sql="""
     INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)

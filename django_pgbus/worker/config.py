@@ -87,7 +87,7 @@ class ProcessPlan:
     max_age: float | None = None
     log_level: int | None = None
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
-    declares: bool = True  # whether the process writes its event subscriptions at startup
+    declares: bool = True  # whether the process stores its event subscriptions in the database at startup
     project: Project | None = None  # how to set up Django; None uses only the settings module
 
     def __post_init__(self) -> None:

@@ -93,7 +93,7 @@ def _set_in_code() -> tuple[dict[str, Any], dict[str, Any]]:
 
 
 def _test_mail() -> dict[str, Any]:
-    """Return the settings with which Django's test runner keeps mail from being sent."""
+    """Return the settings that Django's test runner uses to stop emails from being sent."""
     if django.VERSION >= (6, 1) and (mailers := getattr(settings, "MAILERS", None)) is not None:
         return {"MAILERS": {alias: {"BACKEND": MEMORY_MAIL} for alias in mailers}}
     return {"EMAIL_BACKEND": MEMORY_MAIL}
@@ -146,7 +146,7 @@ def _load_settings(project: Project) -> None:
 
 
 def _run_entry_point(project: Project) -> bool:
-    """Run the project's script with the supervisor's arguments, and return whether it got as far as `runworker`."""
+    """Rerun `manage.py` (or its equivalent) with the supervisor's arguments. Return whether it reached `runworker`."""
     global _running_entry_point
     _running_entry_point = True
     try:

@@ -43,14 +43,18 @@ def _assign_position(*, instance: Any, raw: bool, **kwargs: Any) -> None:
 
 
 def _replace_subscription(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
-    """Delete the same subscription if `migrate` has created it under another id."""
+    """Before a fixture's event subscription is saved, delete any copy that `migrate` created under another id."""
     if raw:
         same = Subscription.objects.using(using).filter(handler=instance.handler, pattern=instance.pattern)
         same.exclude(pk=instance.pk).delete()
 
 
 def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
-    """Delete the unused streams that `migrate` has created with this name or id, unless they match the loaded one."""
+    """
+    Before a fixture's stream is saved, delete any unused stream that `migrate` created with the same name or id.
+
+    A stream that matches the fixture's in name, id and partition size is kept.
+    """
     if not raw or using != database():
         return
     same = StreamLog.objects.using(using).filter(Q(pk=instance.pk) | Q(name=instance.name))

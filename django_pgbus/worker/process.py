@@ -52,7 +52,7 @@ from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_A
 RECYCLE_CHECK_SECONDS: Final = 1.0
 BURST_CHECK_SECONDS: Final = 0.05
 FLUSH_TIMEOUT_SECONDS: Final = 5.0  # how long shutdown waits for the last job outcomes to be written
-# How long shutdown waits for the fetch loop to confirm that it has stopped claiming. It cannot confirm that while the
+# How long shutdown waits for the thread that claims jobs to confirm that it has stopped. It cannot confirm that while the
 # database is unreachable.
 DRAIN_TIMEOUT_SECONDS: Final = 2.0
 
@@ -179,7 +179,11 @@ class WorkerProcess:
         return self._shut_down(code)
 
     def _report_consumer_groups(self) -> None:
-        """Report this process's consumer groups, and each `--streams` pattern that matches none (a likely typo)."""
+        """
+        Announce the consumer groups that this process runs, and any `--streams` pattern that matches none of them.
+
+        Such a pattern is probably a typo.
+        """
         if self._stream_loop.names:
             signals.groups_followed.send_robust(sender=type(self), groups=self._stream_loop.names)
         known = sorted(found.name for found in consumers.values())
@@ -305,7 +309,7 @@ class WorkerProcess:
         self._stream_loop.catch_up()
 
     def _declare(self) -> int:
-        """Write this code's event subscriptions and return how many there are."""
+        """Store the project's event subscriptions in the database, and return how many there are."""
         count = subscriptions.declare_at_start()
         self._reporter.declared()
         return count

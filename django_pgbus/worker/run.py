@@ -96,7 +96,8 @@ def _await_database(shutdown: ShutdownRequests) -> None:
 
 
 def _check_privileges() -> None:
-    # The database was just reachable. The worker processes will wait for it.
+    # The database was reachable a moment ago, so ignore a connection error here. The worker processes wait for the
+    # database to return.
     with contextlib.suppress(OperationalError):
         if lacking := missing_privileges():
             raise CannotStart(

@@ -12,7 +12,7 @@ from typing import Any, Final
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.worker import sequences_sql as sql
 
-# Stream tables read by one statement. Limited because reading a table takes one lock per partition.
+# The most stream tables that one statement reads. There is a limit because reading a table takes one lock per partition.
 LOGS_PER_STATEMENT: Final = 20
 
 

@@ -74,7 +74,7 @@ def workers() -> list[WorkerStats]:
 
 
 def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
-    """Return the workers in `among` that are currently claiming jobs from `queue`."""
+    """Return those of the given workers that are currently claiming jobs from `queue`."""
     return [worker for worker in among if worker.takes_jobs and worker.serves(queue)]
 
 

@@ -70,7 +70,8 @@ STOP_LEASES = Statement(
     again=("semaphore_slots",),
 )
 
-# Delete the slots of jobs that have ended or have left their queue to wait. This does not need the semaphore's lock.
+# Delete the concurrency slots of jobs that have ended or have left their queue to wait. This does not need a lock on the
+# concurrency key's row.
 FREE = Statement(
     sql="""
     WITH mine AS (

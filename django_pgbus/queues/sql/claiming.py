@@ -230,8 +230,8 @@ LOCK_LEASED = Statement(
     locks=("messages",),
 )
 
-# Locks jobs before their concurrency slot, uniqueness key or claim on an event is taken away. A row that is already
-# locked is skipped, because its worker is alive or the job's outcome is being stored.
+# Locks jobs before their concurrency slot, uniqueness key or claim on an event is revoked. A job whose row is already
+# locked is skipped, because its worker is alive or its outcome is being stored.
 LOCK_UNLESS_LOCKED = Statement(
     sql="""
     SELECT message.id

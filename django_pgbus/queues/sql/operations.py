@@ -71,7 +71,8 @@ MARK_DISCARD = Statement(
     locks=("messages",),
 )
 
-# Follows MARK_DISCARD in the same transaction, which has already locked the rows.
+# Marks running jobs to be interrupted. Run it after MARK_DISCARD in the same transaction, which has already locked the
+# rows.
 MARK_INTERRUPT = Statement(
     sql="""
     UPDATE pgbus_messages AS message

@@ -77,7 +77,7 @@ class Reporter(Loop):
         self._send("state", state)
 
     def declared(self) -> None:
-        """Report that the event subscriptions are written, so that a replacement process need not write them again."""
+        """Tell the supervisor that the event subscriptions are stored, so that a replacement process can skip that."""
         self._send("declared", True)
 
     def leaving(self, code: int) -> None:
@@ -85,7 +85,7 @@ class Reporter(Loop):
         self._send("leaving", code)
 
     def step(self) -> float:
-        """Send the ids of the jobs that have started since the last step and have not ended yet."""
+        """Tell the supervisor which jobs have started since the last call and are still running."""
         starts, self._starts = self._starts, []
         if ids := [d.id for d in starts if self._held.has(d)]:
             self._send("started", ids)

@@ -13,21 +13,25 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 COROUTINES_PER_THREAD: Final = 10
-# The most claimed jobs that may wait for a thread in one queue group. All of them may turn out to be async, so the
-# scoreboard has a coroutine cell for each.
+# The most claimed jobs that may wait for a thread in one queue group. Any of them may turn out to be async and start at
+# once, so the shared array of running job ids has room for all of them.
 MAX_BUFFERED_JOBS: Final = 400
-_IN_USE: Final = 0  # index of the flag that shows whether the scoreboard is reliable
+_IN_USE: Final = 0  # index of the flag that shows whether every running job is being recorded
 
 
 class Scoreboard:
-    """The scoreboard: an array of cells, each holding a running job's id or 0. A cell has one writer at a time."""
+    """An array in shared memory whose cells each hold a running job's id or 0. A cell has one writer at a time."""
 
     def __init__(self, cells: Any) -> None:
         self._cells = cells
 
     @classmethod
     def shared(cls, context: Any, thread_counts: Sequence[int]) -> Scoreboard:
-        """Return a scoreboard for queue groups with these thread counts, shared with a process that `context` starts."""
+        """
+        Return a scoreboard in shared memory, with room for the running jobs of queue groups with these thread counts.
+
+        `context` is the `multiprocessing` context that starts the worker process.
+        """
         return cls(context.RawArray(ctypes.c_int64, 1 + sum(map(cells_for, thread_counts))))
 
     @classmethod
@@ -54,16 +58,16 @@ class Scoreboard:
         return write
 
     def running(self) -> frozenset[int] | None:
-        """Return the ids of the running jobs, or None if the scoreboard is not reliable."""
+        """Return the ids of the running jobs, or None if some running jobs may not have been recorded."""
         cells: Sequence[int] = self._cells[:]
         return frozenset(cells[1:]) - {0} if cells[_IN_USE] else None
 
 
 def coroutine_cells(threads: int) -> int:
-    """Return the maximum number of coroutines in a queue group: its limit plus the jobs of one more claim."""
+    """Return the most async jobs that a queue group can run at once: its limit, plus one more batch of claimed jobs."""
     return threads * (1 + COROUTINES_PER_THREAD) + MAX_BUFFERED_JOBS
 
 
 def cells_for(threads: int) -> int:
-    """Return the number of cells that a queue group needs: one per thread and one per possible coroutine."""
+    """Return how many running job ids a queue group may need to store: one per thread and one per possible async job."""
     return threads + coroutine_cells(threads)

@@ -44,7 +44,11 @@ class Vitals:
     """
 
     def __init__(self, context: Any, runs: int) -> None:
-        """Allocate space for `runs` concurrent jobs, shared with a process that `context` starts."""
+        """
+        Allocate shared memory for the deadlines of `runs` concurrent jobs.
+
+        `context` is the `multiprocessing` context that starts the worker process.
+        """
         self._times = context.RawArray(ctypes.c_double, 3)
         self._limits = context.RawArray(ctypes.c_char, _LIMIT.size * (runs + MAX_STREAM_HANDLERS))
         self._free = list(range(0, len(self._limits), _LIMIT.size))
@@ -53,7 +57,7 @@ class Vitals:
     # --- in the worker process; `TimeoutWatch` calls the first three under its lock ----------------------------
 
     def publish(self, key: object, held: object, due_at: float) -> None:
-        """Record that a run begins in this thread, and that the process must be ended if it is still running at `due_at`."""
+        """Record that a job or stream handler starts in this thread. If it still runs at `due_at`, the process must end."""
         if key not in self._offsets:
             if not self._free:
                 return
@@ -66,28 +70,28 @@ class Vitals:
         _LIMIT.pack_into(self._limits, self._offsets[key], due_at, time.monotonic(), thread, *job)
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move the deadline of a run, which `publish()` recorded, to `due_at`."""
+        """Move the deadline of a running job or stream handler to `due_at`."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], due_at)
 
     def withdraw(self, key: object) -> None:
-        """Remove the deadline of a run that has ended."""
+        """Remove the deadline of a job or stream handler that has finished."""
         if key in self._offsets:
             _DUE_AT.pack_into(self._limits, self._offsets[key], 0.0)
             self._free.append(self._offsets.pop(key))
 
     def answer(self) -> None:
-        """Answer the supervisor's probe, which shows that this process can still run Python code."""
+        """Reply to the supervisor's liveness check, to show that this process can still run Python code."""
         self._times[_ANSWERED] = time.monotonic()
 
     def renewals(self) -> tuple[float, float]:
         """
-        Return the times of the first and the last renewal in the supervisor's latest series of lease renewals.
+        Return when the supervisor first and last renewed this worker's leases, in its latest series of renewals.
 
         A series lasts as long as this process's leases do not expire between two renewals.
         """
-        # `renewed()` writes the first time and then the last. Read them in the opposite order, so that a read between the
-        # two writes never makes a lease look longer than it is.
+        # The supervisor writes the time of its first lease renewal and then that of its last. Read them in the opposite
+        # order, so that a read between the two writes never makes a lease look longer than it is.
         last = self._times[_LAST_RENEWAL]
         return self._times[_FIRST_RENEWAL], last
 
@@ -95,11 +99,11 @@ class Vitals:
 
     @property
     def answered_at(self) -> float:
-        """Return when the worker process last answered a probe."""
+        """Return when the worker process last replied to the supervisor's liveness check."""
         return float(self._times[_ANSWERED])
 
     def overdue(self, now: float) -> set[HardLimit]:
-        """Return the runs that are past the deadline at which their process must be ended."""
+        """Return the jobs and stream handlers that are still running at the deadline for ending their process."""
         return {HardLimit(*fields) for fields in _LIMIT.iter_unpack(self._limits.raw) if 0.0 < fields[0] <= now}
 
     def renewed(self, sent: float, committed: float, lease: float) -> None:

@@ -81,14 +81,14 @@ class JobContext:
                 self._backends.append(self.context.run(caches.__getitem__, alias))
 
     def close_caches(self) -> None:
-        """Close the backends' connections, as the end of a request does. They reconnect on their next use."""
+        """Close the connections of the cache backends, as Django does after a request. They reconnect on their next use."""
         for backend in self._backends:
             with contextlib.suppress(Exception):
                 backend.close()
 
 
 def adopt_thread() -> JobContext:
-    """Prepare this thread to run sync jobs one after another, and return the context for those jobs."""
+    """Prepare this thread to run sync jobs one after another, and return the `JobContext` that they run in."""
     interception.install()
     jobs = JobContext()
     thread_state.runs_jobs, thread_state.context = True, jobs.context
@@ -137,7 +137,7 @@ def reset_between_calls() -> None:
 
 
 def find_connections() -> list[Any]:
-    """Look up this thread's connections again, after some may have been replaced, and return them."""
+    """Refresh and return the cached list of this thread's database connections, as some may have been replaced."""
     _thread_connections.find()
     return list(_thread_connections.found.values())
 

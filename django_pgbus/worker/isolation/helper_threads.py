@@ -29,7 +29,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class HelperThread:
-    """A helper thread that has opened connections."""
+    """A thread that was started by a job or belongs to an executor, and that has opened database connections."""
 
     # Locked while the thread runs an executor call, so that its connections are not closed meanwhile. None for a thread
     # outside an executor, which may use its connections at any time.
@@ -108,7 +108,7 @@ def run_for_no_job(call: Callable[[], T]) -> T:
 
 
 def _enter_tenants(scope: Scope) -> dict[str, tuple[Any, bool]]:
-    """Select the job's tenants (django-tenants) and return those that were selected before."""
+    """Switch this thread's connections to the job's django-tenants tenants, and return the previous tenants."""
     before = {each.alias: _tenant(each) for each in connections.all(initialized_only=True) if _has_tenants(each)}
     for alias, tenant in scope.tenants.copy().items():
         connection: Any = connections[alias]

@@ -131,7 +131,7 @@ def _watch_daemon_flag() -> None:
 
 
 def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Wrap `Thread.start()` so that the new thread is tracked in the `Scope` of its job, or of the process."""
+    """Wrap `Thread.start()` to record whether each new thread belongs to the current job or to the whole process."""
     # A daemon thread, or a thread created outside a job, may serve other jobs too. Assign it to the process instead of
     # this job.
     if not getattr(thread, "pgbus_of_job", False):
@@ -174,7 +174,8 @@ def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args:
             before_stop=not scope.stopped,
             cleans_itself=executor is SyncToAsync.single_thread_executor,
         )
-    # Submit outside the job's scope: an executor thread that starts now will also serve other jobs.
+    # Hide the current job while submitting the call. An executor thread that starts now will also serve other jobs, so it
+    # must not be recorded as this job's thread.
     return outside_job(partial(original, executor, call))
 
 

@@ -36,7 +36,8 @@ class Loop:
         self._failures = 0
         # Monotonic time at which the database connection was opened, or infinity while there is none.
         self.connected_since = float("inf")
-        # Tracks lost connections. A worker process replaces this instance with one that all its loops share.
+        # Tracks lost database connections. A worker process replaces this instance with one that all its background
+        # threads share.
         self.outage = Outage()
 
     def step(self) -> float:
@@ -45,7 +46,7 @@ class Loop:
 
     def on_error(self, error: BaseException) -> float:
         """
-        Report `error` and return the seconds to wait, which grow with each consecutive failure.
+        Send a signal about `error` and return the seconds to wait, which grow with each consecutive failure.
 
         A lost connection is reported once per outage and process. Any other error is reported every time.
         """

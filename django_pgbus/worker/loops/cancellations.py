@@ -10,14 +10,16 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 
-# Cancel requests are also polled, because notifications can be lost and do not pass through a transaction pooler. A
-# request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
+# The interval for polling the database for cancel requests. Notifications alone are not enough, because they can be lost
+# and do not pass through a transaction pooler. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
 POLL_SECONDS: Final = 0.6
-MIN_AGE_SECONDS: Final = 0.2  # Jobs claimed or renewed more recently are not polled, so short jobs cost no statement.
+# Do not poll for cancel requests for a job that was claimed, or had its lease renewed, less than this long ago. Short
+# jobs then cost no extra query.
+MIN_AGE_SECONDS: Final = 0.2
 
 
 class Cancellations:
-    """Reads the cancel requests for the claimed jobs. The fetch loop calls it, on its own connection."""
+    """Reads the cancel requests for this process's jobs. It runs in the thread that claims jobs, on its connection."""
 
     def __init__(
         self, held: HeldDeliveries, on_cancelled: Callable[[Delivery], None], on_forced: Callable[[Delivery], None]
@@ -26,14 +28,14 @@ class Cancellations:
         self._on_cancelled = on_cancelled
         self._on_forced = on_forced
         self._next_poll = 0.0
-        self.notified = False  # Any thread may set this to have all jobs checked in the next round.
+        self.notified = False  # Any thread may set this to have all claimed jobs checked for cancel requests.
 
     def seconds_until_due(self) -> float:
-        """Return the seconds until the next poll, or infinity if this process holds no job."""
+        """Return the seconds until the next check for cancel requests, or infinity if this process holds no job."""
         return max(0.0, self._next_poll - time.monotonic()) if self._held else float("inf")
 
     def check_if_due(self) -> None:
-        """Read the requests if a notification arrived or a poll is due, and report each new request once."""
+        """Read the cancel requests if a notification arrived or a poll is due, and pass on each new request once."""
         now = time.monotonic()
         if not self.notified and now < self._next_poll:
             return
@@ -48,7 +50,7 @@ class Cancellations:
             return
         for id, delivery, claimed_at, forced in sql.DISCARD_REQUESTS.tuples(ids=[id for id, _, _ in jobs]):
             if (job := jobs.get((id, delivery, claimed_at))) is None:
-                continue  # The request is for a later claim of the job.
+                continue  # The job has been claimed again since, and the cancel request is for that run.
             if not job.discard:
                 job.discard = True
                 self._on_cancelled(job)

@@ -22,11 +22,13 @@ from django_pgbus.worker.loops.counting import Counter
 from django_pgbus.worker.loops.progress import ProgressWriter
 
 COLLECT_SECONDS: Final = 0.003
-WRITE_AT_ONCE_OUTCOMES: Final = 100  # once this many outcomes are waiting, write them without delay
+WRITE_AT_ONCE_OUTCOMES: Final = 100  # once this many job outcomes are waiting, store them without delay
 MAX_OUTCOMES_PER_WRITE: Final = 500
-# Claiming pauses at this many unwritten outcomes, because all their jobs run again if the process dies.
+# Stop claiming jobs when this many outcomes are waiting to be stored, because those jobs all run again if the process
+# dies.
 MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
-# How many times a write is retried after a timeout or a full disk, before a smaller outcome is stored in its place.
+# How many times storing a job's outcome is retried after a timeout or a full disk, before a smaller outcome is stored in
+# its place.
 MAX_WRITE_RETRIES: Final = 20
 
 O = TypeVar("O", Success, Rescheduled, DeadLettered)  # noqa: E741
@@ -77,7 +79,7 @@ class Completer(ConnectedLoop):
         PIN_PLANS.hold()
 
     def work(self) -> float:
-        """Write the collected job outcomes, and the run statistics and the jobs' progress if they are due."""
+        """Store the outcomes of finished jobs. Also store the run statistics and job progress when they are due."""
         return min(self._write_outcomes(), self._progress.write_if_due())
 
     def _write_outcomes(self) -> float:
@@ -93,8 +95,8 @@ class Completer(ConnectedLoop):
             self._settle(batch)
         except Exception as error:
             if self.is_loss(error) or unstorable.is_temporary(error):
-                # Put the batch back. Writing it twice is safe, because a write applies only while the job's row still has
-                # the delivery number of this claim.
+                # Put the outcomes back to be stored later. Storing one twice is safe, because the write applies only
+                # while the job's row still belongs to the same claim (has the same delivery number).
                 self._outcomes.extendleft(reversed(batch))
             else:
                 # Give up on these outcomes. The jobs' leases are no longer renewed, so they expire and the jobs run again.
@@ -138,7 +140,8 @@ class Completer(ConnectedLoop):
         by_type: defaultdict[type, list[Any]] = defaultdict(list)
         for outcome in batch:
             by_type[type(outcome)].append(outcome)
-        # Write the last progress first, so that it can be read as soon as the job has finished.
+        # Store each job's last progress report before its outcome, so that the report can be read as soon as the job has
+        # finished.
         self._progress.write([outcome.delivery for outcome in batch if outcome.delivery.progress is not None])
         self._write(Success, by_type[Success], lifecycle.succeed, overrides)
         self._write(Rescheduled, by_type[Rescheduled], lifecycle.put_off, overrides)
@@ -186,7 +189,7 @@ class Completer(ConnectedLoop):
         missing = [outcome for outcome in outcomes if outcome.delivery.id not in written]
         if missing:
             # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
-            # the job was superseded: this worker lost its lease.
+            # this worker has lost its lease on the job.
             before = lifecycle.settled_before([outcome.delivery for outcome in missing])
             for outcome in missing:
                 if outcome.delivery.id not in before:
@@ -196,7 +199,7 @@ class Completer(ConnectedLoop):
             for outcome in outcomes:
                 if written.get(outcome.delivery.id):
                     if isinstance(outcome, DeadLettered) and outcome.reason == EXPIRED:
-                        # `job_expired` was sent already.
+                        # The job has expired. The `job_expired` signal was already sent, so send no other signal here.
                         overrides[outcome.delivery] = None if outcome.not_run else RunOutcome.FAILED
                         continue
                     if kind is DeadLettered:

@@ -17,7 +17,7 @@ class ContendedJobs:
 
     def __init__(self) -> None:
         self._jobs: list[tuple[QueueGroup, Delivery]] = []
-        self.retry_at = 0.0  # monotonic time of the next retry
+        self.retry_at = 0.0  # monotonic time of the next try to start these jobs
 
     def __len__(self) -> int:
         return len(self._jobs)
@@ -35,7 +35,7 @@ class ContendedJobs:
         self._jobs = []
 
     def count(self, group: QueueGroup) -> int:
-        """Return the number of jobs claimed for `group`. The fetch loop reserves capacity for them."""
+        """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
         return sum(owner is group for owner, _ in self._jobs)
 
     def newest_if_suspect(self) -> Delivery | None:

@@ -40,7 +40,7 @@ class Counter:
         self.flush_requested = False  # set at shutdown, to write without waiting
 
     def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
-        """Count each outcome by its type, or as `overrides` says for its job. A job that maps to None is not counted."""
+        """Add job outcomes to the statistics. `overrides` maps a job to another category, or to None to leave it out."""
         if not self._tally:
             self._due = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
         add = self._tally.add
@@ -63,7 +63,8 @@ class Counter:
         now = time.monotonic()
         if now < self._due and not self.flush_requested:
             return self._due - now
-        # Clear the request before writing. Shutdown then waits for only one attempt, even if the write fails.
+        # Clear the shutdown's request to flush the statistics before writing them. Shutdown then waits for only one
+        # write, even if it fails.
         self.flush_requested = False
         self._due = now + self._interval
         try:

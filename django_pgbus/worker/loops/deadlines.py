@@ -33,7 +33,8 @@ class DeadlineLoop(Loop):
 
     def step(self) -> float:
         """Interrupt the jobs and stream handlers that have timed out, and return the seconds until the next deadline."""
-        # Check the leases at intervals, not on every step, because each job that starts with a timeout wakes this loop.
+        # Check for expired leases at fixed intervals, not on every step. Steps can be very frequent, because each job
+        # that starts with a timeout wakes this thread.
         if time.monotonic() >= self._next_check:
             self._next_check = time.monotonic() + self._check_leases()
         now = time.monotonic()

@@ -15,11 +15,12 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.sweeps import SWEEPS, Sweep
 
-ELECTION_CHECK_SECONDS: Final = 5.0  # between checks of whether this process has become the leader
+# Seconds between checks of whether this process has been elected to run the maintenance.
+ELECTION_CHECK_SECONDS: Final = 5.0
 
 
 class Dispatcher(ConnectedLoop):
-    """Runs each sweep at its interval. A failing sweep does not stop the others."""
+    """Runs each sweep (a periodic maintenance task) at its interval. A failing sweep does not stop the others."""
 
     part = "dispatcher"
 
@@ -31,7 +32,7 @@ class Dispatcher(ConnectedLoop):
         self._due = {sweep.name: 0.0 for sweep in sweeps}
 
     def step(self) -> float:
-        """Run the due sweeps if this process is the leader. Otherwise close the connection."""
+        """Run the due maintenance tasks if this process is the elected leader. Otherwise close the connection."""
         if not self._is_elected():
             self.disconnect()
             self.outage.leave(self)
@@ -43,7 +44,7 @@ class Dispatcher(ConnectedLoop):
         BY_INDEX.hold()
 
     def work(self) -> float:
-        """Run the sweeps that are due; return the seconds until the next."""
+        """Run the maintenance tasks that are due, and return the seconds until the next one."""
         now = time.monotonic()
         due = [sweep for sweep in self._sweeps if self._due[sweep.name] <= now]
         unused = self._unused() if any(sweep.needs for sweep in due) else set()
@@ -55,12 +56,17 @@ class Dispatcher(ConnectedLoop):
         return max(0.0, min(self._due.values()) - time.monotonic())
 
     def _next_run_at(self, sweep: Sweep) -> float:
-        """Return when the sweep runs next. Times are multiples of its interval, so that sweeps share one `IN_USE` query."""
+        """
+        Return when a maintenance task runs next.
+
+        The time is a multiple of the task's interval. Tasks then tend to be due together, and can share one query for the
+        features in use (`IN_USE`).
+        """
         return self._began + ((time.monotonic() - self._began) // sweep.interval + 1) * sweep.interval
 
     def _unused(self) -> set[str]:
         """
-        Return the features that the project does not use.
+        Return the pgbus features that the project does not use, so that their maintenance tasks can be skipped.
 
         If the query fails, return an empty set. All sweeps then run and report their own errors.
         """
@@ -72,7 +78,7 @@ class Dispatcher(ConnectedLoop):
             return set()
 
     def _sweep(self, sweep: Sweep, *, is_needed: bool) -> bool:
-        """Run one sweep and return whether it has more rows to process."""
+        """Run one maintenance task and return whether it has more rows to process."""
         try:
             count = retrying(sweep.function) if is_needed else 0
         except Exception as error:

@@ -1,4 +1,4 @@
-"""The fast-poll window: a short period after a notification in which the fetch loop keeps claiming."""
+"""The fast-poll window: a short period after a notification in which the worker keeps checking for new jobs."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from typing import Final
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# How long the fetch loop keeps claiming after a notification. Producers send at most one notification per queue and
-# priority every 50 ms, so claiming a little longer than that finds the jobs whose notification was suppressed.
+# How long the worker keeps checking for jobs after a notification. Producers send at most one notification per queue and
+# priority every 50 ms, so checking a little longer than that finds the jobs whose notification was suppressed.
 FAST_POLL_SECONDS: Final = 0.055
 FAST_POLL_PAUSE_SECONDS: Final = 0.002
 # The pause after a claim that found jobs. A producer that enqueues in a loop has committed its next job by then.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
-# The longest pause between claims while all queue groups are busy. Under steady traffic, notifications keep the fast
-# polling going forever, and with shorter pauses most claims would find nothing.
+# The longest pause between checks for new jobs while all queue groups are busy. Under steady traffic, notifications keep
+# the frequent checks going forever, and with shorter pauses most of them would find nothing.
 PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
 
 
 class FastPoll:
-    """Tracks the short window after a notification in which the fetch loop keeps claiming, and the pause between claims."""
+    """Decides how long after a notification the worker keeps checking for new jobs, and how long it pauses in between."""
 
     def __init__(self) -> None:
         self._until = 0.0
@@ -37,11 +37,11 @@ class FastPoll:
 
     @property
     def is_open(self) -> bool:
-        """Return whether to keep claiming: True until a claim has started after the end of the fast-poll window."""
+        """Return whether to keep checking for jobs. This stays True until one check has started after the window ended."""
         return self._claim_started_at < self._until
 
     def start_round(self, groups: Sequence[QueueGroup]) -> None:
-        """Measure how long the queue groups have been busy. The fetch loop calls this once per round, before claiming."""
+        """Measure how long the queue groups have been busy. Call this at the start of each round of claiming jobs."""
         self._found = False
         now = time.monotonic()
         # Count as idle once the most recently claimed jobs have ended, even if an older job is still running. Otherwise one
@@ -51,7 +51,7 @@ class FastPoll:
         self._busy_seconds = now - self._idle_at
 
     def start_claim(self) -> None:
-        """Record that the fetch loop is about to claim."""
+        """Record that the worker is about to try to claim jobs."""
         self._claim_started_at = time.monotonic()
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:

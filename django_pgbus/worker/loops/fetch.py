@@ -40,11 +40,12 @@ from django_pgbus.worker.loops.suspect_gate import SuspectGate
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 MAX_JOBS_PER_CLAIM: Final = 200
-POLL_AFTER_MOVE_SECONDS: Final = 0.05  # delay of the next poll after due jobs were moved
+POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, poll the database again this soon
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
-STALL_CHECK_SECONDS: Final = 0.005  # between checks for buffered jobs that are stuck behind a long job
-# A notification can name a queue and priority that has no row in `pgbus_levels`. The loop keeps claiming from that
-# queue and priority for this long. Producers write the row at least once a minute.
+STALL_CHECK_SECONDS: Final = 0.005  # seconds between checks for claimed jobs that wait for a thread behind a long job
+# Workers learn which queues and priorities have jobs from the `pgbus_levels` table, but a notification can name one that
+# has no row there. Keep claiming from that queue and priority for this long. Producers write the row at least once a
+# minute.
 LEVEL_TTL_SECONDS: Final = 120.0
 
 
@@ -81,7 +82,8 @@ class FetchLoop(ConnectedLoop):
         self._claimer = Claimer()
         self._levels: dict[Level, bool] = {}
         self._paused: set[str] = set()  # names of the paused queues, as of the last poll
-        self._notified_levels: dict[Level, float] = {}  # expiry time of each notified queue and priority
+        # The queues and priorities named in recent notifications, and when to forget each.
+        self._notified_levels: dict[Level, float] = {}
         self._notifications: deque[Any] = deque()
         self._next_poll = 0.0
         self._next_due = float("inf")
@@ -95,11 +97,11 @@ class FetchLoop(ConnectedLoop):
         self._paced = PacedJobs(self.on_capacity)
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
-        self._found_nothing = False  # at the last poll no job was held, ready or due
+        self._found_nothing = False  # the last poll found no claimed, ready or due job
         self.empty_at = 0.0 if queue_groups else float("inf")  # start of the last poll that found nothing
         self._claim_in_progress = False
-        # If a claim fails, it may still have committed and leased jobs that this process does not know about. This is the
-        # monotonic time at which those leases expire.
+        # A statement that claims jobs may raise an error and still have committed, which leases jobs that this process
+        # does not know about. This is the monotonic time at which those leases expire.
         self._in_doubt_until = 0.0
         self._poll_failed = False
 
@@ -124,7 +126,7 @@ class FetchLoop(ConnectedLoop):
         self.on_notifications([["look"]])
 
     def drain(self) -> None:
-        """Stop claiming and requeue the buffered jobs. `drained` becomes True when that is done."""
+        """Stop claiming, and requeue the claimed jobs that have not started. `drained` becomes True when that is done."""
         self._draining = True
         self.wake()
 
@@ -164,15 +166,15 @@ class FetchLoop(ConnectedLoop):
         self._may_have_work = True
 
     def work(self) -> float:
-        """Do one round and return the seconds to wait before the next."""
+        """Read notifications, poll if a poll is due, and claim jobs. Return the seconds to wait before doing so again."""
         self._cancellations.check_if_due()
         return min(self._round(), self._cancellations.seconds_until_due())
 
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
-                # Take the rate-limited jobs first, so that their timer cannot refill the buffers that are emptied
-                # below.
+                # First take back the jobs that wait for the start time that their rate limit gave them. Otherwise their
+                # timer could pass them to the thread pools after the pools are emptied below.
                 self._to_requeue += self._paced.take()
                 self._next_requeue = 0.0
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
@@ -247,14 +249,14 @@ class FetchLoop(ConnectedLoop):
             if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
                     suspects_wait = True
-                    # Claim nothing until the jobs waiting for a thread have started. Otherwise one of them could start
-                    # unnoticed beside the suspect (a job that was running during a crash).
+                    # A suspect (a job that was running during a crash) is next. Claim nothing until the jobs that wait
+                    # for a thread have started, or one of them could start unnoticed beside the suspect.
                     continue
                 claimed, deliveries = self._take(group, group.suspects, 1)
                 if claimed:
                     suspects_wait = True  # More suspects (jobs that were running during a crash) may be queued.
-                # Allow only one suspect at a time. A suspect that is still waiting for a row lock counts too, because
-                # it will run later.
+                # Run only one suspect (a job that was running during a crash) at a time. A suspect that is still waiting
+                # for a row lock counts too, because it will run later.
                 if claimed and (suspect := deliveries[0] if deliveries else self._contended.newest_if_suspect()):
                     self._suspects.on_claimed(suspect)
                     capacity -= 1
@@ -326,7 +328,7 @@ class FetchLoop(ConnectedLoop):
         return any(group.spec.serves(queue) for group in self._groups)
 
     def _queues(self) -> list[str]:
-        """Return the queues whose delayed jobs this process moves when they are due."""
+        """Return the queues whose delayed jobs this process makes ready when they are due."""
         known = {level.queue for level in self._levels} | {n for group in self._groups for n in group.spec.names}
         return sorted(q for q in known if self._serves(q))
 
@@ -360,7 +362,9 @@ class FetchLoop(ConnectedLoop):
     def _poll(self) -> None:
         """Read which queues have ready jobs or are paused, and when delayed jobs are due. Requeue expired jobs."""
         began = time.monotonic()
-        nothing_held = not self._held  # Checked first: a running job could enqueue another after the poll.
+        # Check for claimed jobs before the poll, because a running job could enqueue another job after the poll and then
+        # finish.
+        nothing_held = not self._held
         levels = [level for level in self._levels if self._serves(level.queue)]
         polled = self._claimer.poll(levels, self._queues(), self._plan.lease)
         self._new_server |= polled.new_server
@@ -382,9 +386,9 @@ class FetchLoop(ConnectedLoop):
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
         nothing = not changed and self._nothing_in(polled) and self._next_due > now
-        # Two more conditions apply before reporting "no work left". This poll must have searched for jobs that claims
-        # had skipped (`looked`), since nothing else finds them. And if the reply to a claim was lost, the leases that
-        # the claim may have taken must have expired.
+        # Two more conditions apply before concluding that no work is left. This poll must have searched the queue
+        # positions that claims no longer scan (`looked`), since nothing else finds jobs there. And if the database's
+        # reply to a claim was lost, any leases that the claim took must have expired.
         self._found_nothing = nothing_held and nothing and polled.looked and began > self._in_doubt_until
         self._claim_in_progress = False
         if self._found_nothing:

@@ -68,7 +68,7 @@ class WorkResult:
 
 
 class GroupRunner:
-    """Runs one consumer group's handler on one item at a time, and holds the stream loop's state for that group."""
+    """Runs one consumer group's handler in a thread, one work item at a time, and tracks the group's place in its stream."""
 
     def __init__(
         self,
@@ -84,28 +84,31 @@ class GroupRunner:
         self.refused: str | None = None
         self.paused = False
         self.log_faults: list[str] = []
-        # Changes when the stream's log table is recreated or repaired. The positions cached in `fence` are then invalid.
+        # Changes when the stream's table is recreated or repaired. The stream positions cached in `fence` are then
+        # invalid.
         self.epoch = ""
         self.failures = 0  # consecutive failures of this group's statements
         self.backoff_until = 0.0
         self.has_expired_range = False  # the lease on a batch of entries has expired, so this process can take it over
         self.may_have_work = True  # the next claim may find entries
-        self._at_gap = False  # the last claim stopped at an uncommitted position
+        self._at_gap = False  # the last claim stopped at a stream entry that is not committed yet
         self.fast_poll_until = 0.0
         # Monotonic time since which the group has been blocked by an uncommitted stream position, or None.
         self._blocked_since: float | None = None
-        self.due_at = 0.0  # monotonic time at which the next retry entry is due
+        self.due_at = 0.0  # monotonic time at which the next stream entry is due for a retry
         self.claimed_retries_last = False  # the last claim took entries to retry, not new entries
         # True if the entries that are due for a retry must wait for earlier ones with the same ordering key.
         self._waits_for_keys = False
         # The ordering keys for which a retry has finished since the last search. The next entry with each of these keys
         # can now be claimed.
         self._freed_keys: set[str] = set()
-        self._next_full_search = 0.0  # when retry entries may next be searched from the start
+        self._next_full_search = 0.0  # when the next search for entries to retry may start from the beginning
         # The position at which the last search for entries to retry hit its row limit, or 0 if it reached the end.
         self._searched_to = 0
-        self.pending_token: uuid.UUID | None = None  # the token of a claim whose reply has not arrived
-        self.done: deque[Range] = deque()  # ranges of entries that were handled; the next claim commits them
+        # Identifies a claim of stream entries for which the database's reply has not arrived yet.
+        self.pending_token: uuid.UUID | None = None
+        # Batches of stream entries that were handled. The next claim marks them as done in the database.
+        self.done: deque[Range] = deque()
         self.ended: deque[WorkResult] = deque()
         self._watch = watch
         self._on_deadline_set = on_deadline_set
@@ -127,7 +130,7 @@ class GroupRunner:
 
     @property
     def busy(self) -> bool:
-        """Return whether an item is queued or running, or its result has not been written."""
+        """Return whether any stream entries are waiting for the handler, being handled, or have a result to be stored."""
         return self._busy or bool(self._waiting) or bool(self.ended)
 
     def held(self) -> list[Range | RetryEntry]:
@@ -153,7 +156,7 @@ class GroupRunner:
         self._items.put(item)
 
     def drop(self, lease: Range | RetryEntry) -> None:
-        """Stop tracking a lease that was committed, released or lost."""
+        """Stop tracking a lease on stream entries, because they were finished or given back, or the lease was lost."""
         with self._lock:
             self._held.discard(lease)
 
@@ -166,7 +169,7 @@ class GroupRunner:
         self.has_expired_range = self._at_gap = self._waits_for_keys = False
 
     def stop(self) -> None:
-        """Start no more handler calls. Items that have not started are released."""
+        """Start no more handler calls. Claimed stream entries that have not been started are given back."""
         self._stopping.set()
 
     def end(self) -> None:
@@ -177,7 +180,7 @@ class GroupRunner:
 
     def observe(self, row: Any, now: float) -> None:
         """
-        Apply the group's row from the stream loop's status query, and decide whether a claim could find entries.
+        Update the consumer group's state from its row in the status query, and decide whether there are entries to claim.
 
         The row shows how far the group has claimed, where the stream ends, and which appends have finished.
         """
@@ -197,21 +200,25 @@ class GroupRunner:
             self._blocked_since = now
 
     def suspend(self) -> None:
-        """Stop checking for uncommitted entries and due retries, because the group is paused or halted by an error."""
+        """Stop checking for uncommitted entries and due retries, because the consumer group is paused or has been halted."""
         self._blocked_since = None
         self.due_at = float("inf")
         if self.refused:
             self.fence.forget()
 
     def gap_probe_interval(self, now: float) -> float:
-        """Return the seconds between checks of the missing position that blocks this group, or infinity if none does."""
+        """
+        Return the seconds between checks on an uncommitted stream entry that blocks the consumer group.
+
+        Return infinity if the group is not blocked.
+        """
         if self._blocked_since is None:
             return float("inf")
         shortest, longest = GAP_PROBE_BOUNDS_SECONDS
         return min(longest, max(shortest, (now - self._blocked_since) / 20))
 
     def prepare_claim(self) -> None:
-        """If the last claim stopped at a missing stream position, record in `fence` whether the next may skip it."""
+        """If the last claim stopped at a stream position with no visible entry, decide whether the next may skip it."""
         if self._at_gap:
             self._may_pass_gap()
 
@@ -272,7 +279,11 @@ class GroupRunner:
         return found
 
     def has_claimable_retries(self, now: float) -> bool:
-        """Return whether a retry entry is due and is not known to be waiting for an earlier one with the same key."""
+        """
+        Return whether a stream entry is due for a retry and can be claimed.
+
+        An entry does not count if it is known to be waiting for an earlier one with the same ordering key.
+        """
         return self.due_at <= now and not self._waits_for_keys
 
     def on_result(self) -> None:
@@ -284,7 +295,7 @@ class GroupRunner:
         self._freed_keys.add(key)
 
     def on_entries_failed(self) -> None:
-        """Search for retry entries in the next round, because a handler has just failed for some entries."""
+        """Look for stream entries to retry in the next round, because the handler has just failed on some."""
         self.due_at = 0.0
 
     def on_range_split(self) -> None:
@@ -292,7 +303,7 @@ class GroupRunner:
         self.due_at, self._waits_for_keys = 0.0, False
 
     def on_retries_routed(self, *, found: bool, next_at: float) -> None:
-        """Record whether entries awaiting a retry were found and enqueued as jobs, and when to look for more."""
+        """Record whether stream entries that awaited a retry were enqueued as jobs instead, and when to look for more."""
         self.due_at, self._waits_for_keys = next_at, not found
 
     # --- the handler thread -----------------------------------------------------------------------------
@@ -321,7 +332,7 @@ class GroupRunner:
 
     @contextlib.contextmanager
     def awaited(self, held: Range | RetryEntry, timeout: float | None) -> Iterator[None]:
-        """End the process if the enclosed async handler call times out and still has not stopped by its hard time limit."""
+        """End the process if the async handler call in this block times out and then does not stop in the time allowed."""
         try:
             with self._watch.awaiting(held, timeout, self._on_deadline_set):
                 yield
@@ -339,7 +350,8 @@ class GroupRunner:
             try:
                 reset_thread(idle=False)
                 handled = self._handle(item)
-            except BaseException as error:  # The thread must survive for the next item.
+            # Catch everything, because this thread must go on to handle the next entries.
+            except BaseException as error:
                 report_error(f"stream {self.consumer.name}", error)
             self.ended.append(WorkResult(item, handled, time.monotonic() - began))
             self._busy = False

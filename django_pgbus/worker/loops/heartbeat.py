@@ -78,7 +78,7 @@ class HeartbeatLoop(ConnectedLoop):
         self.alive = False
 
     def connected(self) -> None:
-        """Limit each statement to half a heartbeat interval. A renewal that takes longer fails and is retried."""
+        """Limit each statement to half a heartbeat interval. A lease renewal that takes longer fails and is retried."""
         PIN_PLANS.hold()
         STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.beat * 500)))
 
@@ -126,7 +126,11 @@ class HeartbeatLoop(ConnectedLoop):
         return self._plan.beat / 10
 
     def leave(self) -> None:
-        """Delete this process's worker row and give up leading the maintenance sweeps. Call this in the heartbeat thread."""
+        """
+        Delete this process's row from the workers table, and resign as the leader that runs maintenance.
+
+        Call this in the heartbeat thread.
+        """
         if self._connection is None:
             return
         try:
@@ -157,7 +161,7 @@ class HeartbeatLoop(ConnectedLoop):
             self.disconnect()
 
     def _write_heartbeat(self) -> None:
-        """Update the worker row, and try to become the leader of the maintenance sweeps if no process is."""
+        """Update this process's row in the workers table. If no process is the maintenance leader, try to become it."""
         row = sql.HEARTBEAT.row(
             id=self._worker,
             supervisor=self._supervisor,

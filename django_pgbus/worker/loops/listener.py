@@ -29,7 +29,8 @@ class ListenLoop(Loop):
         self._session = Session()
         self._on_notifications = on_notifications
         self._on_connected = on_connected
-        # Lets stop() interrupt the wait for notifications. This instance installs no signal handlers.
+        # Lets stop() interrupt the wait for notifications. Only the object's wake-up pipe is used, not its signal
+        # handlers.
         self._interrupt = ShutdownRequests()
         self._next_test = 0.0
         self.is_receiving: bool | None = None
@@ -45,8 +46,8 @@ class ListenLoop(Loop):
         if now >= self._next_test:
             self._self_test()
             self._next_test = now + SELF_TEST_INTERVAL_SECONDS
-            # End the step before waiting. A reconnect is reported when a step ends, and would otherwise go unreported until
-            # the next notification.
+            # Return before waiting for notifications. After a reconnect, `Loop.run()` records that the database is back
+            # only when step() returns, and the wait would delay that until the next notification.
             return 0.0
         messages = self._session.wait(
             min(MAX_WAIT_SECONDS, self._next_test - time.monotonic()), self._interrupt.fileno()

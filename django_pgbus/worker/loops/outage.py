@@ -1,4 +1,4 @@
-"""Report a database outage once per process: when the first loop loses its connection, and when the last one recovers."""
+"""Signal a database outage once per process: when the first thread loses its connection, and when the last reconnects."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Outage:
-    """Tracks which loops have lost their database connection. All loops of a process share one instance."""
+    """Tracks which background threads (loops) have lost their database connection. A process has one shared instance."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

@@ -1,5 +1,5 @@
 """
-The fetch loop's part in rate limits: release waiting jobs on time, and hold claimed jobs until their start time.
+Move rate-limited jobs back to their queue on time, and hold claimed ones until their limit lets them start.
 
 A job that exceeds its rate limit waits outside its queue. To release the job is to move it back to the queue.
 """
@@ -17,8 +17,8 @@ from django_pgbus.tasks import constraints, lifecycle
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# The minimum time between two releases. A rate limit key that is locked by another process stays due, and would
-# otherwise be retried in a tight loop.
+# The minimum time between two tries to move rate-limited jobs back to their queues. A rate limit key that another process
+# has locked stays due, and would otherwise be retried in a tight loop.
 MIN_RELEASE_SECONDS: Final = 0.02
 TIMER_IDLE_SECONDS: Final = 1.0
 # The minimum time between two calls of `on_capacity`, which tells the fetch loop that it may be able to claim more
@@ -28,7 +28,7 @@ CAPACITY_REPORT_SECONDS: Final = 0.05
 
 class PacedJobs:
     """
-    Holds claimed jobs until their start time, earliest first.
+    Holds claimed jobs until the start time that their rate limit gave them, earliest first.
 
     One timer thread starts them, because the fetch loop would miss start times while it waits for the database.
     """
@@ -41,12 +41,14 @@ class PacedJobs:
         self._next_release = float("inf")
 
     def release_in(self, seconds: float) -> None:
-        """Record that waiting jobs must be released in `seconds` at the latest."""
+        """Record that jobs waiting for a rate limit must be moved back to their queues within `seconds`."""
         self._next_release = min(self._next_release, time.monotonic() + seconds)
 
     def on_parked(self, deliveries: Sequence[Delivery]) -> None:
         """
-        Schedule a release at once if any of these jobs, which were just set aside to wait, has a rate limit.
+        If any of these jobs, just set aside to wait, has a rate limit, have the waiting jobs checked at once.
+
+        The check moves the jobs that may start soon back to their queues.
 
         This process must do that itself, because no other process knows that the jobs are waiting.
         """
@@ -55,7 +57,7 @@ class PacedJobs:
 
     def release_if_due(self) -> None:
         """
-        If a release is due, queue the waiting jobs that their rate limit will soon allow to start.
+        If it is time, move the waiting jobs that their rate limit will soon allow to start back to their queues.
 
         If this fails, the next poll schedules another release.
         """
@@ -65,11 +67,11 @@ class PacedJobs:
 
     @property
     def next_release(self) -> float:
-        """Return the monotonic time of the next release, or infinity."""
+        """Return the monotonic time at which rate-limited jobs are next moved back to their queues, or infinity."""
         return self._next_release
 
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
-        """Keep the jobs that have a start time, and return the others."""
+        """Hold back the jobs whose rate limit has given them a start time, and return the others."""
         with self._changed:
             for delivery in deliveries:
                 if delivery.start is not None:
@@ -80,7 +82,7 @@ class PacedJobs:
         return [delivery for delivery in deliveries if delivery.start is None]
 
     def count(self, group: QueueGroup) -> int:
-        """Return the number of jobs claimed for `group`. The fetch loop reserves capacity for them."""
+        """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
         if not self._jobs:
             return 0
         with self._changed:
@@ -98,7 +100,8 @@ class PacedJobs:
             threading.Thread(target=self._run_timer, name="pgbus-rate-timer", daemon=True).start()
         except RuntimeError as error:
             report_error("start of a thread", error)
-            for _, group, delivery in self._jobs:  # The pool's threads then wait for the start times themselves.
+            # Pass the jobs on early. Each pool thread then sleeps until its job's start time.
+            for _, group, delivery in self._jobs:
                 group.put_first(delivery)
             self._jobs = []
         else:

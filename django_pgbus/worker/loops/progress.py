@@ -19,7 +19,12 @@ REPORT_ERRORS_SECONDS: Final = 60.0  # the shortest time between two logged erro
 
 
 class ProgressWriter:
-    """Writes progress on the completer's connection, so that it is visible even while a job's transaction is open."""
+    """
+    Stores the progress that jobs report.
+
+    It uses the connection of the thread that stores job outcomes, not the job's own connection. Progress is therefore
+    visible even while the job's transaction is open.
+    """
 
     def __init__(self, held: HeldDeliveries) -> None:
         self._held = held
@@ -27,7 +32,7 @@ class ProgressWriter:
         self._quiet_until = 0.0
 
     def write_if_due(self) -> float:
-        """Write the new reports of all running jobs once per interval, and return the seconds until the next write."""
+        """Store the new progress reports of running jobs if it is time, and return the seconds until the next write."""
         now = time.monotonic()
         if now >= self._due:
             self._due = now + INTERVAL_SECONDS
@@ -35,7 +40,7 @@ class ProgressWriter:
         return self._due - now
 
     def write(self, deliveries: Iterable[Delivery]) -> None:
-        """Write the new reports of these jobs. A lost connection is re-raised, and any other error is only reported."""
+        """Store these jobs' new progress reports. Re-raise a lost connection, and only log any other error."""
         try:
             store_reports(deliveries)
         except Exception as error:

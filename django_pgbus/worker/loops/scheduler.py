@@ -47,7 +47,7 @@ class Scheduler(ConnectedLoop):
         self.burst_done_at: float | None = None  # monotonic time at which `--burst` finished enqueuing scheduled jobs
 
     def table_has_rows(self, has_rows: bool) -> None:  # noqa: FBT001
-        """Record whether any schedule exists. Each heartbeat reports that, from its own thread."""
+        """Record whether any schedule exists in the database. The heartbeat thread calls this after each heartbeat."""
         # A notification overrides `has_rows=False`: the heartbeat may have read the table just before the first schedule
         # was committed.
         has_rows, self._notified = has_rows or self._notified, False
@@ -66,7 +66,7 @@ class Scheduler(ConnectedLoop):
         self.wake()
 
     def step(self) -> float:
-        """Work if the project has schedules; otherwise hold no connection."""
+        """Enqueue the due scheduled jobs. If the project has no schedules, keep no database connection open."""
         if not self._finished and (self._version.definitions or self._table_has_rows):
             return super().step()
         self.disconnect()
@@ -76,7 +76,7 @@ class Scheduler(ConnectedLoop):
         return MAX_WAIT_SECONDS
 
     def connected(self) -> None:
-        """Make the planner prefer indexes, and have the next step write this code's schedules before it enqueues any."""
+        """Make the query planner prefer indexes, and have the @recurring schedules stored before the next enqueue."""
         IN_INDEX_ORDER.hold()
         # After a reconnect, wait one lease period before overwriting schedules that were written by newer code. The
         # workers that run the newer code may still be reconnecting.

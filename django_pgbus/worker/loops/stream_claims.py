@@ -1,4 +1,4 @@
-"""Claim new stream entries and due retries for a consumer group, or enqueue them as jobs if the group has `route_to`."""
+"""Claim new stream entries and due retries for a consumer group. A group with `route_to` has them enqueued as jobs."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from django_pgbus.worker.loops.stream_state import StreamLoopState
 
 
 class StreamClaimer:
-    """Claims stream entries for the stream loop. It runs in that loop's thread and uses its connection."""
+    """Claims stream entries for consumer groups. It runs in the thread of `StreamLoop` and uses that thread's connection."""
 
     def __init__(self, shared: StreamLoopState) -> None:
         self._shared = shared
 
     def claim(self, runner: GroupRunner) -> bool:
-        """Claim as much as the runner has capacity for, and return whether anything was found."""
+        """Claim as many stream entries as the consumer group's handler can accept, and return whether any were found."""
         found = False
         if runner.consumer.route_to is not None:
             return self._route_claimed(runner) or self._route(runner)
@@ -98,7 +98,7 @@ class StreamClaimer:
         )
 
     def find_lost_claim(self, runner: GroupRunner) -> None:
-        """Check whether a claim committed although its reply was lost. If so, queue the claimed entries for the handler."""
+        """After the database's reply to a claim was lost, check whether the claim committed. If so, handle its entries."""
         if runner.pending_token is None or runner.group is None:
             return
         found = leases.find(runner.group, runner.pending_token)
@@ -130,7 +130,7 @@ class StreamClaimer:
         return True
 
     def _claim_retries(self, runner: GroupRunner) -> bool:
-        """Claim the retry entries that are due, and queue them for the handler."""
+        """Claim the stream entries that are due for a retry, and queue them for the handler."""
         sent = time.monotonic()
         found = runner.claim_retries(sent, lease_seconds=self._shared.plan.lease, poll_seconds=self._shared.plan.poll)
         for entry in found:
@@ -142,7 +142,11 @@ class StreamClaimer:
         return bool(found)
 
     def _route_claimed(self, runner: GroupRunner) -> bool:
-        """Enqueue as jobs the entries that were claimed or awaiting a retry before the group was given `route_to`."""
+        """
+        Enqueue unfinished entries as jobs, after a consumer group was switched from running a handler to `route_to`.
+
+        These are the entries that were claimed, or were waiting for a retry, before the switch.
+        """
         now = time.monotonic()
         is_due = runner.due_at <= now
         if not (runner.has_expired_range or is_due):
@@ -161,7 +165,7 @@ class StreamClaimer:
         return found
 
     def _route(self, runner: GroupRunner) -> bool:
-        """Enqueue new stream entries as jobs, for a group with `route_to`. Return whether there may be more."""
+        """Enqueue new stream entries as jobs, as the group's `route_to` option asks. Return whether there may be more."""
         if not runner.may_have_work:
             return False
         assert runner.group is not None

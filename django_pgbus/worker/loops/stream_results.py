@@ -15,13 +15,13 @@ from django_pgbus.worker.loops.stream_state import StreamLoopState
 
 
 class ResultWriter:
-    """Stores the results of stream handlers. It runs in the stream loop's thread and uses that loop's connection."""
+    """Stores the results of stream handlers. It uses the thread and the connection that claim stream entries."""
 
     def __init__(self, shared: StreamLoopState) -> None:
         self._shared = shared
 
     def write(self, runner: GroupRunner, ended: WorkResult) -> None:
-        """Mark the entries that a handler finished as done, release those it did not reach, and send the signals."""
+        """Mark the stream entries that a handler finished as done, give back those it did not reach, and send signals."""
         lease, handled = ended.item.lease, ended.handled
         runner.on_result()
         if isinstance(lease, RetryEntry):
@@ -111,7 +111,11 @@ class ResultWriter:
             runner.on_entries_failed()
 
     def commit_done(self, runner: GroupRunner) -> bool:
-        """Mark the handled ranges of entries as done now, without waiting for the next claim to do it."""
+        """
+        Mark handled stream entries as done in the database now.
+
+        Normally the statement that claims the next entries does that.
+        """
         while runner.done:
             lease = runner.done[0]
             ended = leases.settle(lease, partial(leases.commit, lease.token))

@@ -1,4 +1,4 @@
-"""The state and lease operations that the stream loop shares with its claimer and its result writer."""
+"""The state and lease operations shared by the code that claims stream entries and the code that stores their results."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class StreamLoopState:
     failed: int = 0  # number of failed entries
 
     def schedule_progress_write(self, now: float) -> None:
-        """Make sure that the groups' progress is written within `PROGRESS_WRITE_SECONDS`."""
+        """Make sure that each consumer group's position in its stream is stored within `PROGRESS_WRITE_SECONDS`."""
         self.next_progress_write = min(self.next_progress_write, now + PROGRESS_WRITE_SECONDS)
 
     def start_lease(self, lease: StreamLease, sent: float) -> None:
@@ -43,7 +43,7 @@ class StreamLoopState:
         lease.confirmed_at, lease.lasts = sent, self.plan.lease
 
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
-        """Queue a range of entries that was claimed before. If it keeps crashing workers, retry its entries one by one."""
+        """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
         self.start_lease(found, confirmed_at)
         known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
         if found.reclaims >= SPLIT_AFTER_CLAIMS:
@@ -56,7 +56,7 @@ class StreamLoopState:
         self.idle = False
 
     def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
-        """Stop tracking a lease. If it was lost before the commit (`ended=False`), send the `range_lost` signal."""
+        """Stop tracking a lease on stream entries. Send `range_lost` if it was lost before they were marked as done."""
         runner.drop(lease)
         if not ended:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))

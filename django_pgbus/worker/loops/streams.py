@@ -40,7 +40,7 @@ PAUSE_AFTER_CLAIM_SECONDS: Final = 0.004
 # While idle, check for new entries once per this many poll intervals. That keeps a process that only consumes streams
 # within 1.5 statements a second.
 IDLE_POLL_FACTOR: Final = 1.25
-LOG_CHECK_SECONDS: Final = 60.0  # between checks of the log tables' configuration
+LOG_CHECK_SECONDS: Final = 60.0  # seconds between checks that the stream tables are configured correctly
 DECLARE_RETRY_SECONDS: Final = 15.0
 MAX_GROUP_BACKOFF_SECONDS: Final = 15.0  # the longest wait for a consumer group whose statements keep failing
 
@@ -109,7 +109,7 @@ class StreamLoop(ConnectedLoop):
 
     @property
     def failed(self) -> int:
-        """Return the number of entries that have failed in this process."""
+        """Return the number of stream entries whose handler has failed in this process."""
         return self._shared.failed
 
     @property
@@ -139,7 +139,7 @@ class StreamLoop(ConnectedLoop):
             self._on_lease_lost()
 
     def expire_unconfirmed(self) -> None:
-        """Mark as lost every lease that no heartbeat has renewed in time."""
+        """Mark each lease on stream entries as lost if no heartbeat has renewed it in time."""
         overdue = [
             lease for runner in self._runners for lease in runner.held() if lease.is_lost and not lease.superseded
         ]
@@ -165,7 +165,8 @@ class StreamLoop(ConnectedLoop):
             runner.fence.server = server
             runner.may_have_work = True
             runner.backoff_until = 0.0
-        if self._declare_at < float("inf"):  # The connection was lost before all groups were found.
+        # The connection was lost before the ids of all consumer groups had been looked up.
+        if self._declare_at < float("inf"):
             self._declare_at = 0.0
         # Run all periodic steps at once. That includes writing each group's progress, because a killed worker may have
         # finished entries without recording it.
@@ -188,11 +189,11 @@ class StreamLoop(ConnectedLoop):
                 runner.end()
 
     def step(self) -> float:
-        """Do one round. A process without consumer groups does nothing and opens no connection."""
+        """Call `work()`, unless this process has no consumer groups. In that case, do not open a connection."""
         return super().step() if self._runners else 3600.0
 
     def work(self) -> float:
-        """Do one round and return the seconds to wait before the next."""
+        """Store the handlers' results and claim more stream entries. Return the seconds to wait before doing so again."""
         self._find_groups()
         for runner in self._runners:
             self._run_isolated(runner, self._settle)
@@ -269,12 +270,13 @@ class StreamLoop(ConnectedLoop):
             if self.may_claim and runner.capacity and runner.group is not None:
                 waits.append(runner.due_at - now)
         wait = max(0.0, min(waits))
-        # Make sure that `_probe()` is due when this wait ends, whichever of the timers above is the shortest.
+        # Make sure that the streams are checked for new entries when this wait ends, whichever of the timers above is the
+        # shortest.
         self._shared.next_probe = min(self._shared.next_probe, now + wait)
         return wait
 
     def _find_groups(self) -> None:
-        """Store this code's consumer groups and look up their ids. Retry later until all groups are found."""
+        """Store the consumer groups that the project declares, and look up their ids. Retry later until all are found."""
         if time.monotonic() < self._declare_at:
             return
         self._declare_at = time.monotonic() + DECLARE_RETRY_SECONDS
@@ -323,12 +325,13 @@ class StreamLoop(ConnectedLoop):
     # --- probing ----------------------------------------------------------------------------------------
 
     def _probe(self) -> bool:
-        """Read the state of all groups, and return whether there may be something to claim."""
+        """Read the state of all consumer groups, and return whether there may be stream entries to claim."""
         runners = {runner.group.id: runner for runner in self._runners if runner.group is not None}
         self._probed_at = now = time.monotonic()
         self._shared.next_probe = now + self._shared.plan.poll * IDLE_POLL_FACTOR
         rows = groups.probe(list(runners), self._shared.system)
-        if rows and rows[0].server != self._server:  # A pooler has kept the connection through a failover.
+        # The server has changed. A connection pooler kept this connection open during a failover.
+        if rows and rows[0].server != self._server:
             self.connected()
             return True
         for row in rows:
@@ -336,7 +339,8 @@ class StreamLoop(ConnectedLoop):
             if runner.group is not None and runner.group.stream == row.stream_id:
                 del runners[row.id]
                 self._run_isolated(runner, partial(self._apply_probe, row=row, now=now))
-        for runner in runners.values():  # The group's row was deleted. A recreated group may read a different log.
+        # These consumer groups were deleted from the database. If one is recreated, it may read a different stream table.
+        for runner in runners.values():
             runner.group, self._declare_at = None, 0.0
             runner.may_have_work = False
             runner.fence.forget()

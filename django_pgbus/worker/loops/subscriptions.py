@@ -1,4 +1,4 @@
-"""Write the event subscriptions of this process's code, and write them again if a failover loses them."""
+"""Store the project's event subscriptions in the database, and store them again if a failover loses them."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ class SubscriptionWriter:
         self._loop = loop
         self._declare = declare
         self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
-        # Database time of the newest event subscription, read after writing ours. If it later goes back, a failover lost
-        # them.
+        # The time at which any process last stored its event subscriptions, read after storing ours. If the database
+        # later reports an earlier time, a failover has lost them.
         self._last_declared = 0.0
 
     def check_if_lost(self) -> None:
-        """Make the subscriptions due again if the database no longer has them."""
+        """Schedule the event subscriptions to be stored again if the database has lost them, as it can in a failover."""
         if self._last_declared and sql.LAST_DECLARED.row().seconds < self._last_declared:
             # A failover lost the event subscriptions, so write them again. They are not rewritten at every reconnect,
             # because a newer release may have replaced them.

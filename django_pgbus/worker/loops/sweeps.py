@@ -25,7 +25,9 @@ class Sweep(NamedTuple):
     interval: float  # seconds
     function: Callable[[], int]
     batch: int = 0  # if a run processes this many rows, the sweep runs again at once; 0 disables that
-    needs: str | None = None  # a column of `sql.IN_USE`; the sweep is skipped while that feature is unused
+    # The feature that this maintenance task is for, as a column name of `sql.IN_USE`. The task is skipped while that
+    # feature is unused.
+    needs: str | None = None
 
 
 def purge_unresponsive_workers() -> int:

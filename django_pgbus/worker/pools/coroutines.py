@@ -54,8 +54,8 @@ class CoroutinePool:
         self._lock = threading.Lock()
         self._tasks: dict[Delivery, asyncio.Task[None]] = {}
         self._scopes: dict[Delivery, Scope] = {}
-        # Contexts (with their cache clients) for reuse. Each running job takes one, because jobs must not share a cache
-        # client.
+        # Reusable `contextvars` contexts, each with its own cache clients. Each running job takes one, because jobs must
+        # not share a cache client.
         self._contexts: deque[JobContext] = deque()
         self._stopped = False
         self.pending = 0

@@ -26,7 +26,7 @@ AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average o
 
 
 class QueueGroup:
-    """Runs the jobs of one `;`-separated part of `--queues`. The fetch loop claims at most `capacity()` jobs for it."""
+    """Runs the jobs of one `;`-separated part of `--queues`. The worker claims at most `capacity()` jobs for it."""
 
     def __init__(
         self,
@@ -98,7 +98,8 @@ class QueueGroup:
         capacity = self._current_capacity()
         if capacity <= 0 and not self._wants_more:
             self._wants_more = True
-            # Check again: a job that ended before the flag was set did not call on_capacity.
+            # Check again. A job that ended just before the group was marked as full did not call on_capacity, so nothing
+            # else would notice the free thread.
             capacity = self._current_capacity()
         if capacity > 0:
             self._wants_more = False
@@ -115,7 +116,7 @@ class QueueGroup:
         return self.spec.threads * COROUTINES_PER_THREAD
 
     def _is_worth_claiming(self) -> bool:
-        """Return whether the buffer and the coroutine pool are both at most half full."""
+        """Return whether to claim more jobs: the buffer of waiting jobs and the pool of async jobs are at most half full."""
         return self.threads.buffered * 2 <= self._buffer_size() and self.coroutines.pending * 2 <= self._max_coroutines
 
     def _buffer_size(self) -> int:
@@ -139,17 +140,17 @@ class QueueGroup:
             self.threads.put(to_threads, short_jobs=self._measured and self._average_seconds < SHORT_JOB_SECONDS)
 
     def put_first(self, delivery: Delivery) -> None:
-        """Pass a job whose start time has come to a thread, ahead of the buffered jobs, even if it is async."""
+        """Pass a rate-limited job that may now start to a thread, ahead of the waiting jobs, even if the job is async."""
         if not self.threads.buffered:
             self._filled_at = time.monotonic()
         self.threads.put_first(delivery)
 
     def wake_if_stalled(self) -> bool:
-        """Wake one more thread if no buffered job has started. Return whether to call this again soon."""
+        """Wake one more thread if none of the waiting jobs has started. Return whether to call this again soon."""
         return self.threads.wake_if_stalled() or bool(self.threads.buffered)
 
     def take_stale(self) -> list[Delivery]:
-        """Remove and return the buffered jobs if none has started for a while, because slow jobs occupy the threads."""
+        """Remove and return the jobs that wait for a thread if none has started for a while, as slow jobs fill the pool."""
         now = time.monotonic()
         taken, since = self._taken_at
         if self.threads.taken != taken or not self.threads.buffered:

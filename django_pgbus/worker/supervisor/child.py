@@ -138,7 +138,11 @@ class Child:
         self._signal(number)
 
     def kill_for_timeout(self) -> None:
-        """Kill the process because a run exceeded its hard timeout. The caller records which run in `reported`."""
+        """
+        Kill the process because a job or stream handler did not stop after its timeout.
+
+        The caller records in `reported` which one it was.
+        """
         self._signal(signal.SIGKILL)
 
     def held(self) -> list[HeldJob]:
@@ -157,7 +161,7 @@ class Child:
         self._signal(PROBE_SIGNAL)
 
     def has_echoed(self) -> bool:
-        """Return whether the process has received a signal since the last call."""
+        """Return whether the worker process has received a signal since the last call, which shows that it is not frozen."""
         try:
             return bool(os.read(self._echoes.fileno(), 1 << 16))
         except BlockingIOError:
@@ -275,7 +279,7 @@ def run(
 
 
 def _answer_probes(vitals: Vitals, echoes: Connection) -> None:
-    """Install the probe signal's handlers, by which the supervisor distinguishes a busy process from a frozen one."""
+    """Install the handlers for the signal that the supervisor sends to tell a busy worker process from a frozen one."""
     os.set_blocking(echoes.fileno(), False)
     signal.set_wakeup_fd(echoes.fileno(), warn_on_full_buffer=False)
     signal.signal(PROBE_SIGNAL, lambda number, frame: vitals.answer())

@@ -31,7 +31,7 @@ class HeldJob(NamedTuple):
 
 
 class TimedOut(NamedTuple):
-    """The run whose hard timeout ended the worker process."""
+    """The job or stream handler that did not stop after its timeout, so that its worker process had to be ended."""
 
     id: int  # the job's id, or STREAM_HANDLER_ID
     max_attempts: int | None = None
@@ -39,7 +39,7 @@ class TimedOut(NamedTuple):
     claimed_at: int | None = None
 
     def is_of(self, held: HeldJob) -> bool:
-        """Return whether the timed-out run is that of `held`, and not an earlier run of the same job."""
+        """Return whether it was this claim of the job (`held`) that timed out, and not an earlier claim of the same job."""
         return held.id == self.id and held.claimed_at == self.claimed_at
 
 

@@ -26,10 +26,11 @@ class ExitReason(StrEnum):
     DONE = "done"  # finished normally and holds no jobs
     RECYCLED = "recycled"  # reached a job, memory or age limit and holds no jobs
     STOPPED = "stopped"  # stopped on request; its jobs are requeued without counting an attempt
-    # A job exceeded its hard timeout and fails. The other jobs are requeued without counting an attempt.
+    # A job did not stop after its timeout, so the process was ended. That job fails. The other jobs are requeued without
+    # counting an attempt.
     TIMED_OUT = "timed out"
-    # The process crashed. Jobs that had started count an attempt, and its jobs are marked as suspects (possible causes
-    # of the crash).
+    # The process crashed. Each job that had started uses up an attempt, and the process's jobs are marked as possible
+    # causes of the crash.
     DIED = "died"
 
 

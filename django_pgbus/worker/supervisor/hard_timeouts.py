@@ -43,12 +43,12 @@ class ThreadUsage(NamedTuple):
 
     @property
     def waits_for_gil(self) -> bool:
-        """Return whether this is the usage of a thread that waits for the GIL."""
+        """Return whether the thread seems to be waiting for the GIL: it wakes up often and uses almost no CPU time."""
         return self.wakeups >= MIN_WAKEUPS and self.cpu <= self.wakeups * MAX_CPU_SECONDS_PER_WAKEUP
 
 
 class HardTimeoutMonitor:
-    """Watches one worker process for runs that exceed their hard timeout."""
+    """Watches one worker process for jobs and stream handlers that keep running after their timeout."""
 
     def __init__(self, child: Child) -> None:
         self._child = child
@@ -57,7 +57,7 @@ class HardTimeoutMonitor:
         self._stuck: HardLimit | None = None
 
     def check(self, now: float) -> float:
-        """Kill the process if one of its runs is stuck. Return the time of the next check."""
+        """Kill the worker process if a timed-out job or stream handler is stuck in it. Return the time of the next check."""
         if now < self._next:
             return self._next
         self._next = now + CHECK_INTERVAL_SECONDS

@@ -45,7 +45,11 @@ class Renewal:
 
 
 class Prober:
-    """Finds out why the heartbeat of one worker process is late, and asks for a renewal if the process is busy."""
+    """
+    Finds out why a worker process's heartbeat is late.
+
+    If a C call holds the GIL, the process cannot renew its leases, so this asks `LeaseRenewer` to renew them.
+    """
 
     def __init__(self, child: Child, beat: float, renew: Callable[[Renewal], None]) -> None:
         self._child = child
@@ -81,7 +85,11 @@ class Prober:
 
 
 class LeaseRenewer(ConnectedLoop):
-    """A supervisor thread that renews leases for busy worker processes. It is connected only while it is needed."""
+    """
+    A supervisor thread that renews the leases of worker processes in which a C call holds the GIL.
+
+    It keeps a database connection only while it has leases to renew.
+    """
 
     part: ClassVar[str] = "supervisor"
 
@@ -93,7 +101,7 @@ class LeaseRenewer(ConnectedLoop):
         self._thread: threading.Thread | None = None
 
     def submit(self, renewal: Renewal) -> None:
-        """Queue a renewal. A failed renewal is not retried, because the next probe requests a new one."""
+        """Queue a request to renew a worker's leases. A failure is not retried: the next check of that worker asks again."""
         self._waiting[renewal.worker] = renewal
         self._needed_until = renewal.asked_at + self._plan.beat
         if self._thread is None:
@@ -102,7 +110,7 @@ class LeaseRenewer(ConnectedLoop):
         self.wake()
 
     def step(self) -> float:
-        """Run the pending renewals, or disconnect if none was requested during the last heartbeat interval."""
+        """Renew the leases as requested, or disconnect if there was no request during the last heartbeat interval."""
         if time.monotonic() < self._needed_until:
             return super().step()
         self.disconnect()
@@ -114,10 +122,11 @@ class LeaseRenewer(ConnectedLoop):
         STATEMENT_TIMEOUT.hold(milliseconds=str(int(self._plan.beat * 500)))
 
     def work(self) -> float:
-        """Run the pending renewals."""
+        """Renew the leases of each worker process for which a request is pending."""
         for worker in list(self._waiting):
             renewal, sent = self._waiting.pop(worker), time.monotonic()
-            # Skip a request older than one heartbeat interval: the process may no longer be busy.
+            # Skip a request that is older than one heartbeat interval. By now the worker process may be able to renew its
+            # own leases.
             if sent < renewal.asked_at + self._plan.beat:
                 renew(renewal, self._plan.lease)
                 renewal.vitals.renewed(sent, time.monotonic(), self._plan.lease)
@@ -126,7 +135,7 @@ class LeaseRenewer(ConnectedLoop):
 
 def renew(renewal: Renewal, lease: float) -> None:
     """
-    Renew the leases of a process's jobs, including their slots and event claims, and its stream leases.
+    Renew a worker process's leases on jobs, concurrency slots, events and stream entries.
 
     The worker process learns of lost leases and discard requests from its own next heartbeat.
     Locks: messages, semaphore_slots, processed_events, stream_leases, stream_exceptions (all with SKIP LOCKED).

@@ -68,7 +68,7 @@ def start_guard(marker: int) -> None:
 
 def announce_orderly_exit() -> None:
     """
-    Tell the shell from `start_guard()` that all jobs have finished.
+    Tell the watcher shell, which cleans up subprocesses after this process exits, that all jobs have finished.
 
     No newline is sent, so the shell's `read` keeps waiting until this process exits.
     """

@@ -72,7 +72,8 @@ class Repair:
     timed_out: TimedOut | None = None
     since: float = field(default_factory=time.monotonic)
     tries: int = 0
-    tried: bool = False  # True after the first try, even a failed one. The process may then be replaced.
+    # True once the cleanup has been tried, even without success. The replacement process may then be started.
+    tried: bool = False
 
     def make(self, repairer: Repairer) -> None:
         """Requeue the process's jobs, release its leases and unregister it. This is safe to call again after a failure."""
@@ -110,7 +111,7 @@ class RepairLoop(Loop):
         self._thread.start()
 
     def submit(self, repair: Repair) -> None:
-        """Queue `repair` and wake the thread."""
+        """Queue the database cleanup for an exited worker process, and wake the thread that does it."""
         self._waiting.append(repair)
         self.wake()
 
@@ -163,13 +164,13 @@ class RepairLoop(Loop):
 
 
 class DatabaseRepairs:
-    """Implements `Repairer` with `tasks.lifecycle`. It is connected only while it has work to do."""
+    """Does the database cleanup after an exited worker process. It is connected only while it has work to do."""
 
     def __init__(self) -> None:
         self._connection: BaseDatabaseWrapper | None = None
 
     def reap(self, held: Sequence[HeldJob]) -> None:
-        """Release the jobs of a crashed process."""
+        """Requeue a crashed process's jobs and mark them as possible causes. Count an attempt for each that had started."""
         self._connect()
         lifecycle.reap(
             [

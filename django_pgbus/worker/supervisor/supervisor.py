@@ -104,7 +104,7 @@ class Supervisor:
         self._exit_at: float | None = None
         self._some_failed = False
         self._inherits_orphans = inherits_orphans()
-        self._declared = False  # whether a child has already stored the event subscriptions
+        self._declared = False  # whether a worker process has already stored the event subscriptions
 
     def run(self) -> int:
         """
@@ -211,8 +211,8 @@ class Supervisor:
 
     def _process_plan(self) -> ProcessPlan:
         """Return the configuration for the next worker process."""
-        # Store the subscriptions only once. In a rolling deployment, a replacement process would otherwise overwrite
-        # those that newer workers have stored since.
+        # Have only the first worker processes store the event subscriptions. In a rolling deployment, a replacement
+        # process would otherwise overwrite those that newer code has stored since.
         self._declared |= any(child.reported.declared for child in self._children())
         return dataclasses.replace(self.plan.process, declares=False) if self._declared else self.plan.process
 
@@ -270,7 +270,7 @@ class Supervisor:
         )
 
     def _restart_delay(self, slot: ProcessSlot, child: Child, why: ExitReason, now: float) -> float | None:
-        """Return the seconds until the replacement starts, or None if there is none."""
+        """Return the seconds until an exited worker process is replaced, or None if it will not be replaced."""
         burst = self.plan.process.burst
         if self.level > ShutdownStage.RUN or (burst and why is ExitReason.DONE):
             return None

@@ -22,7 +22,7 @@ def inherits_orphans() -> bool:
 
 
 def reap_orphans(workers: Container[int]) -> None:
-    """Reap exited children. Stop at a worker process: multiprocessing must collect its exit code."""
+    """Collect the exit codes of zombie processes. Stop at a worker process: multiprocessing must collect its exit code."""
     with contextlib.suppress(ChildProcessError):
         while (found := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and found.si_pid not in workers:
             os.waitpid(found.si_pid, os.WNOHANG)
