@@ -73,7 +73,7 @@ class QueueAdmin(PgbusAdmin):
     """A single page that lists every known queue, including those without a `QueueState` row."""
 
     def get_urls(self) -> list[URLPattern]:
-        """Return the URLs of the list, the actions and the history. A queue has a row only once it has been paused."""
+        """Return the URLs of the list, the actions and the history. A queue has a database row only once paused."""
         wrap, name = self.admin_site.admin_view, self.opts.model_name
         return [
             path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),

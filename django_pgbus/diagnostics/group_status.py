@@ -30,7 +30,11 @@ class GroupStatus(Enum):
 
 
 class Blocker(Enum):
-    """What keeps a consumer group's committed position from advancing: a lease, a failed entry or a gap in the positions."""
+    """
+    What keeps a consumer group's saved position in the stream from advancing.
+
+    That can be a worker's lease on some entries, a failed entry, or a position that has no committed entry.
+    """
 
     ACTIVE_LEASE = auto()
     EXPIRED_LEASE = auto()
@@ -38,7 +42,7 @@ class Blocker(Enum):
     ENTRY_WAITING = auto()  # The entry has not been attempted yet, because it waits for an earlier entry.
     RETRY_SCHEDULED = auto()
     RETRY_DUE = auto()
-    # A position has no entry and no open transaction can still commit one, so the next claim skips it.
+    # A stream position has no entry and no open transaction can still commit one, so the consumer group will skip it.
     ROLLED_BACK = auto()
     OPEN_TRANSACTION = auto()
     PREPARED_TRANSACTION = auto()
@@ -74,7 +78,7 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
 
 
 def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
-    """Return what blocks the group, lowest position first. A group without a valid cursor has no blockers."""
+    """Return what blocks the group, lowest position first. A halted or unstarted group has no blockers."""
     if group.refusal is not None or not group.begun:
         return []
     return [(_blocker(hold), hold) for hold in group.holds]

@@ -33,7 +33,8 @@ T = TypeVar("T")
 
 MAX_IDLE_WAIT_SECONDS: Final = 60.0  # A queue is stalled if a job waits this long while its workers are idle.
 MAX_BUSY_WAIT_SECONDS: Final = 300.0  # A queue is behind if a job waits this long while its workers are busy.
-MAX_OVERDUE_SECONDS: Final = 60.0  # A queue is stalled if a due job is still delayed after this long.
+# A queue is stalled if a delayed job is still not queued this long after its due time.
+MAX_OVERDUE_SECONDS: Final = 60.0
 MINUTE: Final = 60
 HOUR: Final = 3600
 DAY: Final = 86400

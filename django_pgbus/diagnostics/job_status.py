@@ -162,7 +162,8 @@ DELAY_LABELS: Final = {
 
 FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
     "succeeded": (StatusKind.READY, _("succeeded")),
-    # A skipped job is shown like a success: its event was handled by another job or an earlier run.
+    # A job skipped as a duplicate is shown like a success: the event that it delivers was handled by another job or an
+    # earlier run.
     "skipped": (StatusKind.READY, _("skipped")),
     "discarded": (StatusKind.WAITING, _("discarded")),
     "dead": (StatusKind.LOST, _("dead")),

@@ -87,7 +87,7 @@ def tables() -> list[TableStats]:
 
 
 def has_many_dead_rows(table: TableStats) -> bool:
-    """Return True if the table has enough dead rows to slow down claims."""
+    """Return True if the table has enough dead (not yet vacuumed) rows to slow down the claiming of jobs."""
     return table.dead > max(DEAD_ROWS_THRESHOLD, table.live)
 
 

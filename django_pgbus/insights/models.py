@@ -40,7 +40,7 @@ class RunCount(models.Model):
 
     id = models.BigAutoField(primary_key=True)
     resolution = models.CharField(_("resolution"), max_length=20, choices=Resolution)
-    # The start of the period that the row covers. Two resolutions have no period: a "raw" row (as inserted by a worker)
+    # The start of the period that the row covers. Two kinds of row have no period: a "raw" row (as inserted by a worker)
     # stores the time it was written, and a "total" row stores the time of the latest raw row that was added to it.
     bucket = models.DateTimeField(_("period start"))
     queue = models.CharField(_("queue"), max_length=200)

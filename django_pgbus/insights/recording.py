@@ -37,7 +37,8 @@ class RunOutcome(IntEnum):
     HANDED_BACK = 5
 
 
-# The last `RunOutcome` whose durations are recorded. Runs with a higher value (SUPERSEDED, HANDED_BACK) are only counted.
+# The highest `RunOutcome` value for which durations are recorded. Runs that lost their lease (SUPERSEDED) or were requeued
+# (HANDED_BACK) have higher values and are only counted.
 LAST_TIMED_OUTCOME: Final = int(RunOutcome.SNOOZED)
 
 
@@ -55,7 +56,7 @@ class RunSums:
 
 class Tally:
     """
-    The run statistics collected since the last write. Only one thread may use an instance.
+    The run statistics collected since the last database write. Only one thread may use an instance.
 
     `add()` runs for every job and takes about a microsecond. To keep it fast, it makes few calls and reads no enum
     attributes.

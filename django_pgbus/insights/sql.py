@@ -1,8 +1,8 @@
 """
 The SQL statements that write and merge run statistics. Each statement declares the tables whose rows it locks.
 
-No statement waits for a row lock: workers only insert, and sweeps skip locked rows. A sweep deletes rows in the same
-statement that inserts their sum, so readers always see each run exactly once.
+No statement waits for a row lock: workers only insert, and the periodic merges skip locked rows. A merge deletes rows in
+the same statement that inserts their sum, so readers always see each run exactly once.
 """
 
 from django_pgbus.postgres import Statement
@@ -29,8 +29,8 @@ COUNT = Statement(
 
 # Merge run statistics of the `finer` resolution (such as 'minute') into rows of the `coarser` one, once their whole period
 # is older than `age`. 'raw' rows, which workers insert, are also added to the all-time 'total' row of their task and queue.
-# That row is deleted and replaced in the same statement, so readers never see a run twice or miss it. If a concurrent sweep
-# has locked or just inserted the 'total' row, a second one is inserted. The next sweep merges the two.
+# That row is deleted and replaced in the same statement, so readers never see a run twice or miss it. If a concurrent merge
+# has locked or just inserted the 'total' row, a second one is inserted. The next merge combines the two.
 ROLL_UP = Statement(
     sql="""
     WITH mine AS (

@@ -2,8 +2,8 @@
 The read-only statements behind `stats.py`.
 
 Apart from the all-time 'total' rows, each run is counted in exactly one row: a raw, minute, ten-minute or hourly one. To
-cover a period, a statement therefore sums the rows of every resolution except 'total', no matter how far the sweeps have
-merged them. Histograms are summed element by element, because PostgreSQL cannot add arrays.
+cover a period, a statement therefore sums the rows of every resolution except 'total', no matter how many of them have been
+merged into coarser rows. Histograms are summed element by element, because PostgreSQL cannot add arrays.
 """
 
 from django_pgbus.postgres import Statement
@@ -102,8 +102,8 @@ SERIES = Statement(
 )
 
 # Return the all-time run statistics of each task and queue: its 'total' rows plus the 'raw' rows that workers have inserted
-# since the last merge. Both are read from one snapshot, so a sum never decreases while a sweep is merging rows. If there
-# are more than `reach` raw rows, the oldest are read, because the sweep merges those first.
+# since the last merge. Both are read from one snapshot, so a sum never decreases while rows are being merged. If there
+# are more than `reach` raw rows, the oldest are read, because those are merged first.
 TOTALS = Statement(
     sql="""
     SELECT counted.task,

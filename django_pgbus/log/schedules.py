@@ -21,7 +21,7 @@ SKIP_REASONS = {
 @logs_signal(signals.slots_skipped)
 def _slots_skipped(*, name: str, reason: str, slot: datetime, count: int | None, **kwargs: Any) -> None:
     slots = "the slot" if count == 1 else f"{count or 'many'} slots up to"
-    # Skips for other reasons are intended by the schedule's options.
+    # Warn only if a scheduled run was missed. A run skipped for another reason is what the schedule's options ask for.
     level = logging.WARNING if reason == "missed" else logging.INFO
     logger.log(level, "Schedule %s skipped %s %s: %s.", name, slots, slot.isoformat(), SKIP_REASONS.get(reason, reason))
 

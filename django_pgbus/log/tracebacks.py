@@ -13,7 +13,7 @@ from django_pgbus.tasks.listeners import asks_for_debug
 
 
 def with_traceback(traceback: str = "", exc_info: BaseException | None = None, **kwargs: Any) -> dict[str, Any]:
-    """Return the keyword arguments that make a log call show the traceback from a signal."""
+    """Return the keyword arguments that make a log call show the traceback that was sent with a pgbus signal."""
     return {"exc_info": exc_info, "extra": {"pgbus_traceback": traceback}}
 
 
@@ -44,7 +44,7 @@ def _destinations(logger: logging.Logger) -> set[int]:
 
 
 def _use_stored_traceback(record: logging.LogRecord) -> bool:
-    """Make formatters print the stored traceback, which is masked and bounded, instead of formatting `exc_info`."""
+    """Make formatters print the stored traceback, with secrets masked and limited length, instead of `exc_info`."""
     if text := record.__dict__.pop("pgbus_traceback", None):
         record.exc_text = text.rstrip()
     return True

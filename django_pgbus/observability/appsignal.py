@@ -24,7 +24,8 @@ from django_pgbus.observability.sections.runs import RUNS
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
-NAME: Final = "pgbus"  # names both the AppSignal probe and the leader election
+# The name of the AppSignal probe, and of the election that picks the one process to send the metrics.
+NAME: Final = "pgbus"
 # How long a process stays elected as the sender of the metrics. The probe renews the election once a minute, so another
 # process takes over after two missed runs.
 LEADER_TERM: Final = "150 seconds"
@@ -47,7 +48,12 @@ CounterValues = Mapping[tuple[Metric, tuple[str, ...]], float]
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """State kept between probe runs: this process's election id and, if elected, the last counter values."""
+    """
+    State kept between runs of the AppSignal probe.
+
+    It holds this process's id in the election of the one process that sends metrics and, if elected, the last counter
+    values.
+    """
 
     id: uuid.UUID = field(default_factory=uuid.uuid4)
     counted: CounterValues | None = None

@@ -26,7 +26,7 @@ class MetricKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """The definition of a metric. If `bounded`, counting stops at a limit, so a sample can be a lower bound."""
+    """The definition of a metric. If `bounded`, its query stops counting at a limit, so the true value can be higher."""
 
     name: str
     help: str
@@ -84,7 +84,7 @@ class Readings:
         self._samples[metric].append(Sample(labels, value))
 
     def first(self, found: Iterable[T]) -> list[T]:
-        """Return the first `MAX_SERIES` items. Add the number of dropped items to `left_out`, which is reported."""
+        """Return the first `MAX_SERIES` items. Count the others in `left_out`, which is exported as a metric."""
         rest = iter(found)
         shown = list(islice(rest, MAX_SERIES))
         self.left_out += sum(1 for _ in rest)

@@ -38,7 +38,11 @@ class ScrapeSnapshot:
 
     @contextmanager
     def part(self) -> Iterator[None]:
-        """Read one group of metrics in a savepoint. A statement that would start too late raises `ScrapeTimeoutError`."""
+        """
+        Read one group of metrics in a savepoint.
+
+        A statement that would start after the time limit raises `ScrapeTimeoutError`.
+        """
         end = min(self._end, time.monotonic() + SECTION_TIMEOUT_SECONDS)
 
         def check_deadline(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001

@@ -179,7 +179,7 @@ aassert_not_published = sync_to_async(assert_not_published, thread_sensitive=Tru
 
 
 def _matching(pattern: str, payload: Any) -> tuple[list[Event], int]:
-    """Return the matching events, and the number of further matches that had no subscriber and were only counted."""
+    """Return the matching events, and the number of further matches that were not stored because they had no subscriber."""
     events = published(pattern)
     if payload is ANYTHING:
         return events, sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))

@@ -102,7 +102,8 @@ def run_all(
         if delivery.constraints is not None and not lifecycle.pick_up([delivery]).taken:
             # The job must wait for a concurrency slot or uniqueness key, or was dropped or skipped as a duplicate.
             continue
-        delivery.start = None  # A test does not wait for the exact start time of a rate-limited job.
+        # A worker delays a rate-limited job until its assigned start time. A test runs it at once.
+        delivery.start = None
         error = executor.run_and_settle(delivery)
         if error is not None and (raise_failures or isinstance(error, KeyboardInterrupt)):
             raise error
@@ -121,7 +122,7 @@ def _claim_next(wanted: QueueGroupSpec, worker: uuid.UUID) -> Delivery | None:
     Claim the job that a single-threaded worker would run next, or return None.
 
     Each call first queues the waiting jobs whose concurrency slot or uniqueness key is free, and then scans the queues
-    from the start. A worker relies on commit hooks for both, but a TestCase never commits.
+    from the start. A worker learns of such jobs through on_commit hooks, but a TestCase never commits.
     """
     _promote_and_finish_batches()
     paused = {row.queue for row in sql.PAUSED.rows()}
@@ -193,7 +194,8 @@ class _InlineExecutor(Executor):
         finally:
             cancelling.on_requested.remove(on_cancel_requested)
         if delivery.discard:
-            lifecycle.discard([delivery.id])  # The job may have rolled back the request, which used its connection.
+            # Discard the job again: the first request used the job's connection, so the job may have rolled it back.
+            lifecycle.discard([delivery.id])
         store_reports([delivery])
         match outcome:
             case HandBack():
@@ -222,8 +224,8 @@ class _InlineExecutor(Executor):
 
     @staticmethod
     def _settled_before(run: JobRun) -> bool:
-        # Inside a transaction, skip the check for whether the commit succeeded. It reconnects to the database, which
-        # would destroy the test's transaction.
+        # After a connection error, a worker checks whether the job's commit succeeded. Skip that check inside a
+        # transaction: it reconnects to the database, which would destroy the test's transaction.
         return not connections[database()].in_atomic_block and settled_before(run)
 
 

@@ -1,10 +1,10 @@
 """
 Fire schedules at a time that the test chooses.
 
-A new or resumed schedule counts from the database's clock, which a test cannot set. So fire_schedules() computes the next
-slot (run time) from the test's time for each schedule that it has not seen before. It remembers the schedules that it has
-seen by marker rows in pgbus_schedule_versions, which are rolled back or flushed together with the schedules; state in
-Python would leak into the next test.
+A new or resumed schedule computes its next run time from the database's clock, which a test cannot set. So fire_schedules()
+computes the next slot (run time) from the test's time for each schedule that it has not seen before. It remembers the
+schedules that it has seen by marker rows in pgbus_schedule_versions, which are rolled back or flushed together with the
+schedules; state in Python would leak into the next test.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
     """
     Enqueue the scheduled jobs that are due at a time, and return their results. run_enqueued() runs them.
 
-    `at` defaults to timezone.now(); a naive time is in the current time zone. A schedule counts from the first `at` that it
-    sees, so that call enqueues a job only if `at` is exactly a slot (one of the schedule's run times). Later calls apply
-    the `missed` policy to the slots since the previous call. If a schedule is broken, the others are fired and then its
-    error is raised.
+    `at` defaults to timezone.now(); a naive time is in the current time zone. A schedule starts at the `at` of the first
+    call that sees it, so that call enqueues a job only if `at` is exactly a slot (one of the schedule's run times). Later
+    calls apply the `missed` policy to the slots since the previous call. If a schedule is broken, the others are fired and
+    then its error is raised.
     """
     now = _in_utc(at)
     registry.autodiscover()

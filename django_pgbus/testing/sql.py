@@ -118,7 +118,7 @@ MAKE_PARKED_DUE = Statement(
     locks=("blocked_executions",),
 )
 
-# Make a token available now for each rate key that jobs wait for.
+# Let one more job start now under each rate limit that jobs wait for, because a test does not wait.
 SKIP_RATE_WAITS = Statement(
     sql="""
     UPDATE pgbus_rate_limits
@@ -152,8 +152,8 @@ SET_NEXT_SLOT = Statement(
     locks=("schedules",),
 )
 
-# The rows in which fire_schedules() records the schedules that it has seen. They start with "t", so they cannot be
-# confused with the table's real fingerprints, which are hexadecimal.
+# The rows in which fire_schedules() records the schedules that it has seen. Their `fingerprint` starts with "t", so it
+# cannot be confused with the table's real fingerprints: hexadecimal hashes of the schedules in code.
 SCHEDULE_MARKERS = Statement(sql="SELECT fingerprint FROM pgbus_schedule_versions WHERE starts_with(fingerprint, 't')")
 
 DELETE_SCHEDULE_MARKERS = Statement(

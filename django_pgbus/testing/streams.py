@@ -1,9 +1,9 @@
 """
 Run stream handlers synchronously in tests.
 
-A worker makes each claim in a new transaction, and waits at missing positions that other transactions may still commit.
-In a TestCase, the entries exist only inside the test's transaction. So there, and only there, claims run inside that
-transaction and missing positions are passed immediately. In a TransactionTestCase, claims work as they do in a worker.
+A worker claims each range of entries in a new transaction, and waits at missing positions that other transactions may still
+commit. In a TestCase, the entries exist only inside the test's transaction. So there, and only there, claims run inside
+that transaction and missing positions are passed immediately. In a TransactionTestCase, claims work as they do in a worker.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ from django_pgbus.testing.inline import call_in_savepoints
 
 # How long to wait before checking again whether another consumer has released the ordering keys that the entries need.
 KEY_POLL_SECONDS: Final = 0.02
-# Stop after this many claims without progress. One claim finds a gap in the stream's positions, and a second proves that
-# no open transaction can still fill it.
+# Stop after this many attempts to claim entries have made no progress. One attempt finds a gap in the stream's positions,
+# and a second proves that no open transaction can still fill it.
 MAX_IDLE_CLAIMS: Final = 2
 
 

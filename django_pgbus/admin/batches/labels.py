@@ -56,7 +56,7 @@ def member_standing(member: Member, situation: SystemSnapshot) -> DisplayStatus:
 
 def missing_members_notice(found: BatchStats, places: Places) -> str:
     """
-    Return a notice if some of the batch's failed jobs have since been redriven, discarded or removed.
+    Return a notice if some of the batch's failed jobs have since been requeued (redriven), discarded or removed.
 
     Return "" if there are none, or if there were too many failed jobs to count exactly.
     """

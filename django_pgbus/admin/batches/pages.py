@@ -84,7 +84,7 @@ class BatchAdmin(PgbusAdmin):
         return queryset.none() if id is None else queryset.filter(pk=id), False
 
     def attach_display_data(self, rows: Sequence[Any]) -> None:
-        """Attach its job counts and its status to each batch."""
+        """Store each batch's job counts and status on the batch object, for the list's columns."""
         known = stats.progress_by_id([row.pk for row in rows])
         for row in rows:
             row.stats = known.get(row.pk) or _stats_from_row(row)
@@ -155,7 +155,7 @@ class BatchAdmin(PgbusAdmin):
         return obj
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Include the uniqueness key only if there is one, and the description only if the subtitle cannot hold it."""
+        """Include the uniqueness key only if there is one, and the description only if it does not fit the subtitle."""
         described = ("described",) if obj is not None and len(obj.description) > MAX_DESCRIPTION_CHARACTERS else ()
         key = ("key_details",) if obj is not None and obj.key else ()
         return [(_("Batch"), {"fields": (*described, "opened", "finished", "lasted", *key, "properties_text")})]

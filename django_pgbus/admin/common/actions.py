@@ -102,8 +102,8 @@ class JobActionAdmin(PgbusAdmin):
     """An admin page with actions on its jobs. Each action needs a `has_<name>_permission` method."""
 
     job_actions: tuple[JobAction, ...] = ()
-    # The column that records when a row arrived. Actions skip rows that arrived after the confirmation page was
-    # rendered.
+    # The column that records when a job entered this table. Actions skip jobs that entered it after the confirmation page
+    # was rendered.
     arrival_field = "enqueued_at"
 
     def may(self, request: HttpRequest, action: JobAction) -> bool:
@@ -143,7 +143,7 @@ class JobActionAdmin(PgbusAdmin):
     def handle_list_action(
         self, request: HttpRequest, action: JobAction, queryset: QuerySet[Any]
     ) -> HttpResponse | None:
-        """Show the confirmation page or, once confirmed, run the action on the rows that existed at that time."""
+        """Show the confirmation page or, once confirmed, run the action on the rows that existed when it was shown."""
         if not self.may(request, action):
             raise PermissionDenied
         across = request.POST.get("select_across") == "1"
@@ -309,7 +309,7 @@ class JobActionAdmin(PgbusAdmin):
 
 
 def count_changed(counts: OutcomeCounts) -> int:
-    """Return the number of jobs that the action changed. Only changed jobs have a log text."""
+    """Return the number of jobs that the action changed. Only outcomes that change a job have a `log` text."""
     return sum(number for done, number in counts.values() if done.log)
 
 

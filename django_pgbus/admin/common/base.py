@@ -59,7 +59,8 @@ class PgbusAdmin(ModelAdmin):
     heavy: ClassVar[tuple[str, ...]] = ()  # Large columns that the change list does not load.
     reach: ClassVar[str] = "id"  # The indexed column that orders rows from oldest to newest.
 
-    # Keep the action bar: without it Django renders an inline style, which a strict Content Security Policy blocks.
+    # Keep the action bar above the list: without it Django renders an inline style, which a strict Content Security Policy
+    # blocks.
     actions_on_top = True
     list_per_page = 50
     list_max_show_all = 50
@@ -100,7 +101,7 @@ class PgbusAdmin(ModelAdmin):
         return BoundedChangeList
 
     def attach_display_data(self, rows: Sequence[Any]) -> None:
-        """Attach extra display data to the rows of one page. Overrides must use a fixed number of queries."""
+        """Set extra attributes for display on the rows of one list page. Overrides must use a fixed number of queries."""
 
     def searches_text(self, term: str) -> bool:
         """Return whether searching for `term` requires an unindexed text scan."""

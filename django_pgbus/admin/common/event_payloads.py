@@ -55,8 +55,8 @@ def headers(stored: str, handler: Handler | None) -> str:
             )
         return pretty(masked(dict(carried), handler.policy.sensitive))
     except (InvalidPayload, RecursionError):
-        # The stored event cannot be parsed. Show no headers; payload() shows the raw string if it cannot contain
-        # secrets.
+        # The stored event cannot be parsed. Show no headers. payload() shows the unparsed event instead, unless it may
+        # contain secrets.
         return ""
 
 
@@ -71,7 +71,7 @@ def why_skipped(note: str) -> Text:
 
 
 def next_attempt_label(attempts: int, handler: Handler | None) -> str:
-    """Return a label such as "attempt 2 of 5" for the next attempt. Without a handler, omit the maximum."""
+    """Return a label such as "attempt 2 of 5" for the next attempt. Omit the maximum if `handler` is None."""
     number = {"number": formatting.number(attempts + 1)}
     if handler is None:
         return gettext("attempt %(number)s") % number

@@ -53,8 +53,8 @@ def filter_by_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
     """
     Return the jobs that deliver one event to its handlers.
 
-    A range is used instead of equality so that only the event index can provide the sort order, which makes PostgreSQL
-    choose that index (see `events/stats_sql.py`).
+    The filter compares the event id with a range instead of using equality, so that only the index on event ids can provide
+    the sort order, which makes PostgreSQL choose that index (see `events/stats_sql.py`).
     """
     return queryset.filter(event_id__range=(id, id))
 

@@ -45,7 +45,8 @@ class BoundedChangeList(ChangeList):
     """
 
     def __init__(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
-        # Reject NUL and lone surrogates here, because Django puts the parameters into links before it runs any query.
+        # Reject query parameters that contain NUL or a lone Unicode surrogate. This cannot be left to the database, because
+        # Django puts the parameters into links before it runs any query.
         if any(INVALID_CHARACTERS.search(text) for name, values in request.GET.lists() for text in (name, *values)):
             raise IncorrectLookupParameters("unreadable")
         super().__init__(request, *args, **kwargs)
@@ -79,7 +80,7 @@ class BoundedChangeList(ChangeList):
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
         if paginator.more or not (self.query or self.has_active_filters):
-            # Make Django hide the result count beside the search field, because a capped count would mislead.
+            # Make Django hide the result count beside the search field, because counting stops at a limit and could mislead.
             self.full_result_count = self.result_count
         self.model_admin.attach_display_data(self.result_list)  # type: ignore[attr-defined]
 
@@ -139,7 +140,11 @@ class RunningFilter(ChoiceFilter):
         return [("ready", _("Ready")), ("running", _("Running"))]
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """Return the ready or the running jobs. Running jobs are selected by id, because the lease column is not indexed."""
+        """
+        Return the ready or the running jobs.
+
+        Running jobs are selected by id, because the lease column, which marks a job as running, is not indexed.
+        """
         match value:
             case "ready":
                 return queryset.filter(leased_until__isnull=True)

@@ -33,7 +33,7 @@ def topic_html(topic: str | None) -> SafeString:
 
 
 def dead_letter_summary(reason: str, attempts: int) -> str:
-    """Return why a job became a dead letter, and after how many attempts."""
+    """Return why a job failed permanently (became a dead letter), and after how many attempts."""
     text = ngettext("%(reason)s, after %(number)s attempt", "%(reason)s, after %(number)s attempts", attempts)
     label = dict(DeadLetter.Reason.choices).get(reason, reason)
     return text % {"reason": label, "number": formatting.number(attempts)}

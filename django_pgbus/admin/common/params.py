@@ -10,7 +10,8 @@ from django.http import QueryDict
 from django.utils.dateparse import parse_datetime
 from django.utils.timezone import is_naive
 
-# NUL and lone surrogates. A request can produce a lone surrogate by declaring an unusual charset.
+# Characters that PostgreSQL cannot store: NUL and lone Unicode surrogates. A request can produce a lone surrogate by
+# declaring an unusual charset.
 INVALID_CHARACTERS: Final = re.compile("[\x00\ud800-\udfff]")
 
 
@@ -23,7 +24,7 @@ def parse_timestamp(text: str) -> datetime | None:
     """Parse an ISO 8601 timestamp, or return None if it is invalid."""
     try:
         found = parse_datetime(text)
-        # Convert to UTC, because PostgreSQL rejects offsets of 16 hours or more.
+        # Convert to UTC, because PostgreSQL rejects time zone offsets of 16 hours or more.
         return found if found is None or is_naive(found) else found.astimezone(UTC)
     except (ValueError, OverflowError):
         return None

@@ -155,7 +155,7 @@ def error_summary(exception: Any, traceback: Any) -> str:
 
 
 def pretty(value: Any) -> str:
-    """Return a value as indented JSON, or the mask if it cannot be serialized."""
+    """Return a value as indented JSON, or the placeholder for hidden values if it cannot be serialized."""
     try:
         return printable(json.dumps(value, indent=2, ensure_ascii=False), MAX_CHARACTERS)
     except (ValueError, RecursionError):

@@ -74,7 +74,11 @@ class EventsAdmin(ObjectActionAdmin):
         return self.page(request, "events.html", {**context, **(extra_context or {})})
 
     def _event_context(self, request: HttpRequest, event: UUID, now: SystemSnapshot) -> dict[str, Any]:
-        """Return the context for one event: its jobs (one per handler), and which idempotent handlers have claimed it."""
+        """
+        Return the context for one event: its jobs (one per handler) and its idempotency claims.
+
+        A claim records that an idempotent handler is processing or has processed the event.
+        """
         copies = visible(self, request, stats.copies(event, stats.MAX_COPIES + 1))
         shown = copies[: stats.MAX_COPIES]
         more = len(copies) > len(shown)
@@ -101,7 +105,8 @@ class EventsAdmin(ObjectActionAdmin):
             lists = [(_("Finished jobs"), Archived)]
             processed = self._section(request, stats.processed(search, MAX_ROWS + 1), now, lists)
         unrouted = claim_stats.unrouted(search, claim_stats.MAX_TOPICS + 1)
-        # The numbers of events that handlers skipped as duplicates. They cannot be filtered, so a search hides them.
+        # The numbers of events that handlers skipped as duplicates. These counts cannot be filtered by a search term, so
+        # they are hidden during a search.
         skipped = [] if search else [one for one in claim_stats.skipped() if one.number]
         return {
             "cards": [] if search else list(self._cards(request, stats.counts(), skipped)),
@@ -182,8 +187,8 @@ class EventsAdmin(ObjectActionAdmin):
                 gettext("unresponsive since %(time)s") % {"time": formatting.clock(claim.leased_until)},
             )
         elif claim.leased_until is None or claim.leased_until < now.pauses.now:
-            # The lease has expired, but the worker is not yet reported as unresponsive: after PostgreSQL restarts,
-            # workers get one lease period to renew their leases.
+            # The worker has not renewed its lease on the event in time, but it is not yet reported as unresponsive: after
+            # PostgreSQL restarts, workers get one lease period to renew their leases.
             kind, state = (
                 "waiting",
                 gettext("lease not renewed since %(time)s") % {"time": formatting.clock(claim.leased_until)},

@@ -63,7 +63,7 @@ class InsightFilters:
         )
 
     def url(self, **changes: Any) -> str:
-        """Return a query string for these filters with `changes` applied."""
+        """Return a query string for these filters, with the values in `changes` replacing the current ones."""
         filters = replace(self, **changes)
         query = {"window": filters.window.value, "order": filters.order, "task": filters.task, "queue": filters.queue}
         return f"?{urlencode({name: value for name, value in query.items() if value})}"

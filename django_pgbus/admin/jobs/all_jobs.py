@@ -270,7 +270,7 @@ class AllJobsAdmin(BaseJobAdmin):
     # --- actions ------------------------------------------------------------------------------------------
 
     def _actions_by_table(self, request: HttpRequest, name: str) -> dict[str, tuple[JobActionAdmin, JobAction] | None]:
-        """Map each table to its ModelAdmin and its action called `name`, or to None if the user has no such action."""
+        """Map each job table to its ModelAdmin and its action called `name`, or to None if the user has no such action."""
         found: dict[str, tuple[JobActionAdmin, JobAction] | None] = {}
         for place in stats.OPEN:
             try:
@@ -397,7 +397,11 @@ def _capped_count(number: int) -> str:
 def _query_tables(
     read: Callable[[Sequence[str]], SearchResult], places: Sequence[str]
 ) -> tuple[SearchResult, list[Note]]:
-    """Query all tables together. After a timeout, query each separately and add a notice for any that times out again."""
+    """
+    Query all job tables together or, if that times out, each separately.
+
+    Add a notice to the page for each table whose own query times out too.
+    """
     try:
         with bounded(QUICK_TIMEOUT_MS):
             return read(places), []

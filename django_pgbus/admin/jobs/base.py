@@ -71,8 +71,8 @@ class BatchFilter(LinkedValueFilter):
         """
         Return the batch's jobs.
 
-        A range is used instead of equality so that only the batch index can provide the sort order, which makes
-        PostgreSQL choose that index (see `batches/stats_sql.py`).
+        The filter compares the batch id with a range instead of using equality, so that only the index on batch ids can
+        provide the sort order, which makes PostgreSQL choose that index (see `batches/stats_sql.py`).
         """
         id = parsed_id(value)
         return queryset.none() if id is None else queryset.filter(batch_id__range=(id, id))
@@ -116,7 +116,7 @@ class BaseJobAdmin(EventCopiesAdmin):
         return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False
 
     def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the state tabs. If a searched job id is in another table, add a link to that job."""
+        """Add the tabs for the job states. If the user searched for the id of a job in another table, link to that job."""
         super().extend_list_context(request, context)
         listed: Any = context["cl"]
         context["pgbus_tabs"] = tabs(self, request, tab_of(self, request))

@@ -31,7 +31,7 @@ from django_pgbus.queues.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import AdmissionResult, KeyConflict, LimitReached
 
-# If dead letters cannot be requeued, this many get a message each. The rest are only counted.
+# The most error messages shown for dead letters that could not be requeued, one each. The rest are only counted.
 MAX_REPORTED_REJECTIONS: Final = 10
 MAX_KEY_CHARACTERS: Final = 200
 
@@ -48,7 +48,7 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
 
 
 def _rejection_outcomes(refused: Mapping[int, AdmissionResult]) -> Iterator[ActionOutcome]:
-    """Yield why each of the first few dead letters was not redriven, then one outcome that counts the rest."""
+    """Yield an outcome with the reason for each of the first few jobs that could not be requeued, then one for the rest."""
     named = sorted(refused)[:MAX_REPORTED_REJECTIONS]
     names = key_names.names_of(named)
     for id in named:

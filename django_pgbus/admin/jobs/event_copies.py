@@ -52,7 +52,7 @@ def standing(copy: Copy, situation: SystemSnapshot) -> DisplayStatus:
 
 
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
-    """Return those of an event's jobs that are in tables the user may view."""
+    """Filter the jobs that deliver an event, keeping those in tables that the user may view."""
     return [copy for copy in copies if page.link(request, TABLES[copy.place])]
 
 
@@ -167,7 +167,11 @@ class EventCopiesAdmin(JobActionAdmin):
 
     @admin.display(description=_("idempotent"))
     def counts_once(self, obj: Any) -> str:
-        """Explain that the handler is idempotent. This field is shown only for such handlers."""
+        """
+        Return a text saying that the handler skips duplicate events (is idempotent).
+
+        This field is shown only for such handlers.
+        """
         return gettext("yes: once this handler has handled the event, duplicates are skipped")
 
     @admin.display(description=_("payload"))

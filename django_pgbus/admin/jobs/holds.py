@@ -36,10 +36,14 @@ def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str
 
 
 def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
-    """Yield a row for each concurrency slot that the job holds or, if it waits for one, for each taken slot of its key."""
+    """
+    Yield a table row for each concurrency slot that the job holds.
+
+    If the job is waiting for a slot, yield a row for each slot of its concurrency key that another job holds.
+    """
     waits = isinstance(job, BlockedExecution) and job.waits_for == BlockedExecution.WaitsFor.SEMAPHORE
-    # Also fetch the lease of the job that holds each slot. It expires before the slot's own lease, so it reveals an
-    # unresponsive worker sooner.
+    # A concurrency slot and the job that holds it each have a lease, which expires unless the worker renews it. Also fetch
+    # the job's lease: it expires first, so it reveals an unresponsive worker sooner.
     lease = Message.objects.filter(pk=OuterRef("message_id")).values("leased_until")
     slots = Slot.objects.using(database()).annotate(job_leased_until=Subquery(lease))
     mine = slots.filter(key=job.key).order_by("ordinal") if waits else slots.filter(message_id=job.pk)
@@ -64,7 +68,7 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
 
 
 def _until(slot: Any, now: datetime) -> str:
-    """Describe how long a concurrency slot is held and, if the lease of the job holding it has expired, when it did."""
+    """Describe until when a concurrency slot is held. If the lease of the job that holds it has expired, say when."""
     if slot.leased_until is None:
         return gettext("reserved until the job runs")
     if slot.job_leased_until is not None and slot.job_leased_until < now:

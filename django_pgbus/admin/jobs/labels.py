@@ -59,7 +59,7 @@ def discarded(stored_note: str) -> DisplayStatus:
 
 
 def note(stored: str) -> str:
-    """Return the note of an archived job as it is displayed."""
+    """Return the display text for the note stored with a finished job, such as why it was discarded."""
     return str(JOB_EXPIRED) if stored == EXPIRED else formatting.printable(stored)
 
 

@@ -136,7 +136,11 @@ class DelayedAdmin(BaseJobAdmin):
     )
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        """Add each job's own attempt limit. It comes from the last error, because lists do not load payloads."""
+        """
+        Annotate each job with its own limit on attempts, if it has one.
+
+        The limit is read from the record of the job's last error, because lists do not load payloads.
+        """
         limit = Func("errors", template="(%(expressions)s -> -1 ->> 'max_attempts')", output_field=TextField())
         rows: QuerySet[Any] = super().get_queryset(request).annotate(own_max_attempts=limit)
         return rows

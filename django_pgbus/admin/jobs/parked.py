@@ -47,7 +47,7 @@ class KeyFilter(LinkedValueFilter):
     parameter_name = "key"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
-        """Return the current key as the only choice. Its label is masked if the key contains a secret."""
+        """Return the key from the URL as the only choice. Its label is masked if the key contains a secret."""
         given = super().lookups(request, model_admin)
         return [(value, label if secret_keys.resolve(value) == value else MASK) for value, label in given]
 
@@ -85,7 +85,12 @@ class ParkedAdmin(BaseJobAdmin):
         return self.may(request, DISCARD)
 
     def get_ordering(self, request: HttpRequest) -> Any:
-        """List the longest wait first. List one key's jobs in the order they will get it, and a batch's newest first."""
+        """
+        Return the ordering: by default, the job that has waited longest comes first.
+
+        When filtering by key, list the jobs in the order they will get that key. When filtering by batch, list the newest
+        first.
+        """
         if "batch" in request.GET:
             return super().get_ordering(request)
         return PROMOTION_ORDER if {"key", "waits_for"} <= request.GET.keys() else ("parked_at",)

@@ -12,13 +12,13 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.diagnostics.job_status import DisplayStatus
 from django_pgbus.progress.store import JobProgress
 
-MAX_LISTED_CHARACTERS: Final = 80  # of the message, in a list of jobs
+MAX_LISTED_CHARACTERS: Final = 80  # A list of jobs truncates longer progress messages.
 
 
 def progress_bar(
     id: int, progress: JobProgress | None, status: DisplayStatus | None, *, in_list: bool = False
 ) -> SafeString | str:
-    """Return the bar with its counts and message, in the colour of the job's status. Return "" without progress."""
+    """Return the bar with its counts and message, in the colour of the job's status. Return "" if none was reported."""
     if progress is None:
         return ""
     counts = gettext("%(done)s of %(total)s") % {

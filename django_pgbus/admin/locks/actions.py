@@ -38,7 +38,11 @@ from django_pgbus.uniqueness.stats import LockStats
 
 
 class Release(ObjectAction):
-    """Release the slots of a concurrency key. A running job loses its slot only if the operator confirmed that run."""
+    """
+    Release the slots of a concurrency key.
+
+    A running job loses its slot only if the confirmation page showed that same run of the job to the operator.
+    """
 
     name = "release"
     permissions = ("pgbus.view_semaphore", "pgbus.release_slot")
@@ -91,7 +95,7 @@ class Release(ObjectAction):
         }
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Release the slots and report the count. Running jobs that were not confirmed keep their slots."""
+        """Release the slots and report the count. Runs that the confirmation page did not show keep their slots."""
         shown = _parse_deliveries(form.get("running", ""))
         kept = [run for run in _parse_deliveries(",".join(found.leased)) if run not in shown]
 
@@ -150,11 +154,11 @@ class DiscardParked(ObjectAction):
         }
 
     def confirmed(self, form: QueryDict) -> bool:
-        """Also require a valid `up_to` job id in the form."""
+        """Also require the form's `up_to` field to be valid. It holds the id of the newest job to discard."""
         return super().confirmed(form) and parsed_id(form.get("up_to", "")) is not None
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Discard the jobs. That takes several transactions, so log once before and once after."""
+        """Discard the jobs. That takes several transactions, so write one admin log entry before and one after."""
         up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
         about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
         log(about, gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})

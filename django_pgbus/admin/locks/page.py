@@ -50,7 +50,7 @@ HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
 
 
 class LocksAdmin(ObjectActionAdmin):
-    """A single page for uniqueness keys and limits. Each of the two requires its own view permission."""
+    """A single page for uniqueness keys and limits. Each of the two sections requires its own view permission."""
 
     object_actions = LOCK_ACTIONS
 

@@ -15,7 +15,7 @@ from django_pgbus.tasks.redaction import secret_keys
 
 
 def section(search: str, parked_url: Callable[[str], str], max_key_characters: int) -> dict[str, Any]:
-    """Return the template context of the section. `parked_url` links a key's reference to its waiting jobs."""
+    """Return the template context of the section. `parked_url` builds the link to the jobs waiting for a key."""
     wanted = None
     if search:
         search = secret_keys.resolve(search)

@@ -104,7 +104,7 @@ def _unserved_queue_alerts(
 
 
 def _last_inactive_worker(workers: Sequence[WorkerStats], matches: Callable[[WorkerStats], bool]) -> WorkerStats | None:
-    """Return the stopped, draining or unresponsive worker with the latest heartbeat among those that match."""
+    """Among the matching workers that are stopped, shutting down or unresponsive, return the one seen last."""
     inactive = [worker for worker in workers if not worker.takes_jobs and matches(worker)]
     return max(inactive, key=lambda worker: worker.beat_at, default=None)
 

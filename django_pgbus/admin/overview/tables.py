@@ -67,7 +67,8 @@ def _queues(
     """
     Return the queue rows, sorted by name, and the total number of queues.
 
-    If there are too many queues, keep those that have jobs but are paused or have no worker, then the longest waits.
+    If there are too many queues, keep those that have jobs but are paused or have no worker, then those whose jobs have
+    waited longest.
     """
     if queues is None or situation is None:
         return None

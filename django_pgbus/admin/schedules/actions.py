@@ -1,4 +1,8 @@
-"""Pause, resume, run now and delete. Each needs a permission and a confirmation, and writes a log entry."""
+"""
+Admin actions on a schedule: pause, resume, run now and delete.
+
+Each needs a permission and a confirmation, and writes a log entry.
+"""
 
 from __future__ import annotations
 

@@ -21,10 +21,10 @@ from django_pgbus.tasks.lookup import task_at
 
 
 def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> dict[str, Any]:
-    """Return what the template shows about a schedule that has the `state` annotation."""
+    """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
     task, skips = task_at(schedule.task), read_skips(schedule.skips)
     jobs = JobLinks(admin, request, [schedule.last_job_id, *(skip.job_id for skip in skips)])
-    # Mask secrets in the stored error again: the task may have declared an argument sensitive since it was recorded.
+    # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
     schedule.error = payloads.attempts([{"traceback": schedule.error}], schedule.payload, task)[0].traceback
     is_enabled = schedule.state not in {"paused", "removed"}
     facts = [

@@ -63,13 +63,14 @@ def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:
         stored = store.lock(name)
         if edited is None and stored is not None:
             raise name_is_taken
-        # Refuse to save if the schedule has changed since `edited` was read without a lock, because the form took the
-        # task and the values of masked arguments from `edited`.
+        # `edited` is the schedule as it was read earlier, without a lock. The form took the task and the values of masked
+        # arguments from it, so refuse to save if the schedule has changed since.
         if edited is not None and (stored is None or stored.definition != store.definition_of(edited)):
             raise InvalidSchedule(gettext("The schedule was changed or deleted in the meantime. Reload the page."))
         options = {option: form.cleaned_data[option] for option in OPTIONS}
         created = operations.schedule(name, form.load_task(), **options).created
-        if edited is None and not created:  # Another transaction has just added the name. Raising undoes our update.
+        # Another transaction has just added a schedule with this name. Raising rolls back our overwrite of it.
+        if edited is None and not created:
             raise name_is_taken
         saved = Schedule.objects.using(database()).only("name").get(name=name)
         # Only the labels of fields are logged, never values. Django translates the labels when it shows the entry.

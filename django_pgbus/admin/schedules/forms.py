@@ -41,7 +41,8 @@ class ScheduleForm(forms.Form):
     """
     Validates a schedule without writing it.
 
-    An edit cannot change the task: another task could reveal a stored argument that this one declares sensitive.
+    An edit cannot change the task. Each task declares which arguments are masked, so switching to another task could reveal
+    a stored secret.
     """
 
     required_css_class = "required"
@@ -95,7 +96,7 @@ class ScheduleForm(forms.Form):
     def __init__(self, data: Any = None, *, schedule: Schedule | None = None) -> None:
         super().__init__(data, initial={"timezone": settings.TIME_ZONE})
         self.schedule = schedule
-        # The parsed cron expression or interval. It is set if that is valid, even if other fields are not.
+        # The parsed cron expression or interval. It is set whenever that input is valid, even if other fields are not.
         self.timing: Timing | None = None
         self.has_secrets = False
         self._stored: dict[str, Any] = {"args": [], "kwargs": {}}
@@ -125,14 +126,14 @@ class ScheduleForm(forms.Form):
             self.initial[name] = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace").decode()
 
     def clean_args(self) -> list[Any]:
-        """Return the positional arguments, with masks replaced by the stored values and typed values restored."""
+        """Return the positional arguments, restoring masked secrets and types such as UUID from the stored arguments."""
         args = self._parse("args", list, gettext("Enter a JSON array."))
         shown = dict(enumerate(self._shown["args"]))
         edited = [self._unmask("args", index, value, shown) for index, value in enumerate(args)]
         return list(with_types_of(self._stored["args"], edited))
 
     def clean_kwargs(self) -> dict[str, Any]:
-        """Return the keyword arguments, with masks replaced by the stored values and typed values restored."""
+        """Return the keyword arguments, restoring masked secrets and types such as UUID from the stored arguments."""
         kwargs = self._parse("kwargs", dict, gettext("Enter a JSON object."))
         edited = {name: self._unmask("kwargs", name, value, self._shown["kwargs"]) for name, value in kwargs.items()}
         return dict(with_types_of(self._stored["kwargs"], edited))

@@ -32,7 +32,7 @@ METHODS = ("GET", "HEAD", "POST")
 
 
 class ScheduleAdmin(PgbusAdmin):
-    """Lists schedules. All changes go through schedules.operations, so Django's own form views are not routed."""
+    """Lists schedules. All changes go through schedules.operations, so Django's own form views get no URLs."""
 
     actions = None
     heavy: ClassVar[tuple[str, ...]] = ("payload", "declared_by")
@@ -129,7 +129,7 @@ class ScheduleAdmin(PgbusAdmin):
         return queryset.filter(Q(name__icontains=term) | Q(task__icontains=term)) if term else queryset, False
 
     def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Attach the last outcome to each row, with one query for all their jobs."""
+        """Attach to each schedule the outcome of its last run, loading all those jobs in one query."""
         schedules = context["cl"].result_list
         jobs = JobLinks(self, request, [schedule.last_job_id for schedule in schedules])
         for schedule in schedules:
@@ -137,7 +137,7 @@ class ScheduleAdmin(PgbusAdmin):
 
     @admin.display(description=_("name and task"), ordering="name")
     def name_and_task(self, obj: Any) -> SafeString:
-        """Return the linked name, and the task's path if that is not the name. One column leaves room for the others."""
+        """Return the schedule's name as a link, and the task's path if it differs. They share a column to save space."""
         url = self.url("change", obj.pk)
         if obj.name == obj.task:
             return format_html('<a href="{}">{}</a>', url, path_html(obj.task))

@@ -1,8 +1,9 @@
 """
 Describe a cron expression or an interval in the current language.
 
-The words come from the values that cronsim matches, not from the expression's syntax. `*/7 * * * *` is therefore not called
-"every 7 minutes", which is false at the end of each hour. An expression without a short, true description gets none.
+The words come from the values that the cron parser, cronsim, matches, not from the expression's syntax. `*/7 * * * *` is
+therefore not called "every 7 minutes", which is false at the end of each hour. An expression without a short, true
+description gets none.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ def _interval(every: timedelta) -> str:
 
 
 def _step(times: list[int]) -> int | None:
-    """Return the distance between these minutes of the day, if it is constant."""
+    """Return the interval between these times of day, given in minutes, if it is constant."""
     steps = {later - earlier for earlier, later in pairwise(times)}
     return steps.pop() if len(steps) == 1 else None
 
@@ -104,7 +105,8 @@ def _days(cron: Any) -> str | None:
     days = sorted(cron.days)
     weekdays = sorted({(value - 1) % 7 for value in cron.weekdays})  # Cron counts from Sunday, Django from Monday.
     all_days, all_weekdays = len(days) == 31, len(weekdays) == 7
-    # As in Debian's cron, a date must match both fields if one starts with a star. Otherwise either field is enough.
+    # As in Debian's cron, a date must match both the day-of-month and the weekday field if one of them starts with a star.
+    # Otherwise either field is enough.
     if (all_days and all_weekdays) or (not cron.day_and and (all_days or all_weekdays)):
         return ""
     if all_days:

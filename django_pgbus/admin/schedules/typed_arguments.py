@@ -12,11 +12,12 @@ from django_pgbus.tasks.encoding.kinds import PARSE_ERRORS, TYPED, from_text, to
 
 def with_types_of(stored: Any, edited: Any) -> Any:
     """
-    Return `edited`, with each text converted to the type that `stored` has at the same place.
+    Return `edited`, with each string converted to the type of the value at the same key or index in `stored`.
 
-    Raises ValidationError if a text is not valid for its type. Values at new places stay plain JSON.
+    Raises ValidationError if a string is not valid for its type. Values that have no counterpart in `stored` stay plain
+    JSON.
     """
-    if edited is stored or edited is None:  # The form has already replaced masks with the stored values.
+    if edited is stored or edited is None:  # The form has already put the stored secrets back in place of their masks.
         return edited
     if isinstance(stored, TYPED):
         return _parsed(edited, stored)

@@ -39,7 +39,7 @@ def next_slots(timing: Timing, now: datetime, limit: int = PREVIEWED_SLOTS) -> l
 
 
 def shown_slots(timing: Timing) -> list[dict[str, str]]:
-    """Return the next five run times in the current time zone, and in the schedule's if its offset differs."""
+    """Return the next five run times in the current time zone, and also in the schedule's zone if the UTC offset differs."""
     now, rows = store.database_now(), []
     for slot in next_slots(timing, now):
         row = {"time": formatting.timestamp(slot), "wait": formatting.age((slot - now).total_seconds())}

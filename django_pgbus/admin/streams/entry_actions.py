@@ -1,4 +1,8 @@
-"""Admin actions that redrive or discard failed stream entries: either a selection, or all dead letters of a group."""
+"""
+Admin actions that retry (redrive) or discard failed stream entries.
+
+They apply either to a selection, or to all of a consumer group's dead letters: the entries that failed permanently.
+"""
 
 from __future__ import annotations
 
@@ -119,7 +123,7 @@ class RedriveEntries(EntryAction):
 
 
 class DiscardEntries(EntryAction):
-    """Discard the selected failed entries, so that their group treats them as handled."""
+    """Discard the selected failed entries, so that their consumer group treats them as handled."""
 
     name = "discard"
     permissions = (VIEW, "pgbus.discard_entry")
@@ -157,7 +161,7 @@ class DeadLettersAction(GroupAction):
         return super().confirmed(form) and _shown_at(form) is not None
 
     def list_context(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the hidden timestamp for the form, and the limit per action if the group exceeds it."""
+        """Return the form's hidden timestamp and, if the group has more dead letters than one action handles, that limit."""
         return {
             "hidden": [("seen", found.stream.now.isoformat())],
             "most": formatting.number(MAX_COUNT) if found.state.dead.more else "",

@@ -29,7 +29,7 @@ from django_pgbus.streams.states import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 VIEW: Final = "pgbus.view_streamlog"
-# The most consumer groups that the retention confirmation names as at risk of losing entries.
+# The most consumer groups that a confirmation page lists as at risk of losing unhandled entries to retention.
 MAX_LISTED_GROUPS: Final = 10
 
 
@@ -65,7 +65,7 @@ class GroupAction(StreamAction):
 
 
 class PauseGroup(GroupAction):
-    """Stop workers from claiming entries for a group."""
+    """Stop workers from claiming stream entries for a consumer group."""
 
     name = "pause"
     permissions = (VIEW, "pgbus.pause_group")
@@ -123,7 +123,7 @@ class ResumeGroup(GroupAction):
 
 
 class OverrideRetention(StreamAction):
-    """Toggle whether retention may drop expired entries that some group has not handled."""
+    """Toggle whether expired stream entries may be deleted even if a consumer group has not handled them."""
 
     name = "override"
     permissions = (VIEW, "pgbus.override_retention")
@@ -135,7 +135,7 @@ class OverrideRetention(StreamAction):
         return find_stream(query)
 
     def ask(self, found: StreamState) -> dict[str, Any]:
-        """Return the context of the confirmation page. When enabling drops, list the groups that could lose entries."""
+        """Return the context of the confirmation page. When allowing deletion, list the groups that could lose entries."""
         named = {"stream": formatting.printable(found.name)}
         if found.drops_unhandled:
             return {

@@ -16,7 +16,8 @@ from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, Hel
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
 MAX_LISTED_GROUPS: Final = 3
-# Warn if a consumer group has waited this long for an open transaction. Shorter waits are normal.
+# Warn if a consumer group has waited this long for an open transaction that may still commit an earlier entry. Shorter
+# waits are normal.
 TRANSACTION_WARNING_SECONDS: Final = 30.0
 
 HALT_REASON_TEXTS: Final[dict[HaltReason, Text]] = {

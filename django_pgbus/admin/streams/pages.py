@@ -251,7 +251,7 @@ class StreamsAdmin(ObjectActionAdmin):
         }
 
     def _retention(self, request: HttpRequest, stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
-        """Return the context for the retention section: the rule, and the groups that keep entries from being dropped."""
+        """Return the context for the retention section: how long entries are kept, and which groups delay deletion."""
         age = "" if stream.retention is None else formatting.age(stream.retention.total_seconds())
         if stream.retention is None:
             rule = gettext("All entries are kept because this stream has no retention period.")

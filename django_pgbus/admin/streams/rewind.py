@@ -42,7 +42,7 @@ class RewindRequest:
 
 
 class Rewind(GroupAction):
-    """Move a group's cursor back, so that the group handles entries again."""
+    """Move a consumer group's saved position in the stream back, so that the group handles entries again."""
 
     name = "rewind"
     permissions = (VIEW, "pgbus.rewind_group")
@@ -158,7 +158,7 @@ def _parse_int(text: str) -> int | None:
 
 
 def _dropped_entries_notice(stream: StreamState, position: int) -> str:
-    """Return a notice if retention has dropped some entries after `position`, otherwise an empty string."""
+    """Return a notice if some entries after `position` have expired and been deleted, otherwise an empty string."""
     first = stream.head + 1 if stream.oldest is None else stream.oldest
     if position + 1 >= first or first == 1:
         return ""

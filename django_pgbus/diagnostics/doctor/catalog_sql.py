@@ -52,7 +52,8 @@ ROLE = Statement(
 # Find missing privileges on pgbus tables, sequences and stream tables. Partitions are accessed through their parent
 # table, and an identity column needs no privilege on its sequence, so both are skipped. Workers SELECT from the
 # sequence pgbus_position when they claim jobs, and from django_migrations at startup. A role can manage a stream's
-# partitions if it owns the stream's table, or if that table and the SECURITY DEFINER functions have the same owner.
+# partitions if it owns the stream's table, or if that table and pgbus's SECURITY DEFINER functions, which create and drop
+# partitions, have the same owner.
 MISSING_PRIVILEGES = Statement(
     sql="""
     SELECT ours.relname::text AS name,

@@ -74,7 +74,11 @@ def _route(model: Any) -> tuple[str, str]:
 
 
 def _second_test_database() -> Findings:
-    """Warn if Django would create a separate test database for LISTEN_DATABASE, which would receive no notifications."""
+    """
+    Warn if Django would create a separate test database for the LISTEN_DATABASE alias.
+
+    PostgreSQL delivers notifications only within one database, so a worker listening there would receive none.
+    """
     alias, listen = database(), get_settings().LISTEN_DATABASE
     if listen is None or listen == alias or listen not in project.DATABASES:
         return

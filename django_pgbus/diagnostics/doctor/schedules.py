@@ -15,7 +15,7 @@ MAX_FINDINGS: Final = 20  # The most schedules reported for each kind of problem
 
 
 def check() -> Findings:
-    """Check for schedules that are late, failing, without their task, not stored yet or removed from the code."""
+    """Check for schedules that are late, fail, name a missing task, are not stored yet or were removed from the code."""
     counts = stats.counts()
     problems = [*_broken_modules(), *_not_stored(), *_late(), *_failing(), *_missing_tasks()]
     yield from problems

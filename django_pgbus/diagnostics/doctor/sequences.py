@@ -20,7 +20,7 @@ POSITIONS: Final = "pgbus_position"
 
 
 def check() -> Findings:
-    """Check that no sequence is behind its table, and that the job id and position sequences count up in order."""
+    """Check that no sequence is behind the values in its table, and that the job id and position sequences count upward."""
     # Read the tables before the sequences. In the opposite order, a concurrent insert would make a sequence appear
     # behind.
     highest = {row.sequence: row.highest for row in sequences.usage()}

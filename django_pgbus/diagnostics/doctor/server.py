@@ -142,7 +142,8 @@ def _arrives(listener: Listener) -> tuple[bool, bool]:
         with sender.cursor() as cursor:
             cursor.execute(sql.NOTIFY.sql, {"channel": CHANNEL, "kind": test[0], "token": test[1]})
             (backend, *_), *_ = cursor.fetchall()
-        # A pooler reports a made-up process id to the client, which differs from the server's pg_backend_pid().
+        # A connection pooler such as PgBouncer reports a made-up process id to the client, which differs from the server's
+        # pg_backend_pid().
         pooled = sender.connection.info.backend_pid != backend
     finally:
         sender.close()

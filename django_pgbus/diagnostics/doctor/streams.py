@@ -254,11 +254,11 @@ class CannotRepair(Exception):
 
 def repair_cursor(name: str, *, force: bool = False) -> str:
     """
-    Make a halted consumer group accept the stream's current table, and return a message that describes the result.
+    Restart a consumer group that halted because its stream's table was restored or reset. Return a message for the user.
 
     Raise CannotRepair if the group does not exist. Unless `force` is set, also raise it while a running worker consumes
     the group or has a lease on some of its entries. That worker may remember which positions could no longer receive an
-    entry in the previous table, and could wrongly skip them in the current one.
+    entry in the table as it was before the restore or reset, and could wrongly skip them in the current one.
     """
     stream, slash, group = name.partition("/")
     if not (stream and slash and group):

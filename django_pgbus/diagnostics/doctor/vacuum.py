@@ -8,7 +8,7 @@ from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 
 MAX_TRANSACTION_AGE_SECONDS: Final = 300.0  # Warn about transactions and snapshots older than this many seconds.
-# If a snapshot's age is unknown, warn when it is more than this many transactions old.
+# If a database snapshot's age in seconds is unknown, warn when it is more than this many transactions old.
 MAX_SNAPSHOT_AGE_TRANSACTIONS: Final = 1_000_000
 DEAD_ROWS_THRESHOLD: Final = 10_000  # Fewer dead rows than this in a table never cause a warning.
 # The expected fillfactor of the tables that keep free space on each page for updated row versions.

@@ -15,7 +15,7 @@ from django_pgbus.worker.database_override import use_database
 
 
 class Command(BaseCommand):
-    """Print each problem with its remedy, or reset a consumer group's cursor so that it matches its stream."""
+    """Print each problem with its remedy, or restart a consumer group that halted after its stream was restored or reset."""
 
     help = (
         "Checks the settings, database, workers and queues, and reports problems and how to fix them. Exits with "
@@ -51,7 +51,11 @@ class Command(BaseCommand):
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Repair a cursor if requested. Otherwise print the findings, and exit with code 1 if a check fails."""
+        """
+        Restart a halted consumer group if requested.
+
+        Otherwise print the findings, and exit with code 1 if a check fails.
+        """
         if options["database"]:
             try:
                 use_database(options["database"])

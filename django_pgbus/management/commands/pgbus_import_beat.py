@@ -71,7 +71,7 @@ class Command(BaseCommand):
 
 def _read(path: str | None, alias: str | None, timezone: str | None) -> list[BeatEntry]:
     if timezone is not None:
-        # Validate the time zone here, so that an unknown one is reported only once.
+        # Validate the time zone here, so that an unknown one is reported once and not for every periodic task.
         parse_timing("@daily", timezone=timezone)
     if path is not None:
         return read_config(path, timezone)

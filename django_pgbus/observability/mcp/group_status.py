@@ -61,7 +61,8 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
 
-    A group can be held back by a worker's lease on entries, by a failed entry, or by a position that is not committed.
+    A group can be held back by a worker's lease on entries, by a failed entry, or by a stream position that has no
+    committed entry.
     """
     if group.refusal is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"

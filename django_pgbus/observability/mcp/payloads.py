@@ -222,7 +222,11 @@ def _hidden(result: str | None, errors: Any) -> JobContent:
 
 
 def _as_stored(payload: str, result: str | None, errors: Any) -> JobContent:
-    """Return an undecodable payload without its context. Use this only if the job's code declares nothing sensitive."""
+    """
+    Return an undecodable payload as stored, minus the context that middleware saved with it.
+
+    Use this only if the job's code declares nothing sensitive.
+    """
     return JobContent(
         payload=formatting.safe_text(without_context(payload)),
         result=None if result is None else formatting.safe_text(_pretty(result)),

@@ -1,4 +1,8 @@
-"""Metrics for idempotency claims, for handler jobs skipped as duplicates, and for events that matched no handler."""
+"""
+Metrics for idempotency claims, for handler jobs skipped as duplicates, and for events that matched no handler.
+
+A claim is the record that keeps an idempotent handler from processing an event twice.
+"""
 
 from __future__ import annotations
 

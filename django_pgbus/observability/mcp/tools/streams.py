@@ -18,7 +18,7 @@ from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import FailedEntrySummary, GroupState, LeaseState, StreamState
 from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
 
-MAX_ITEMS: Final = 20  # leases, and failed entries, returned for one stream
+MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

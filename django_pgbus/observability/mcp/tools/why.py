@@ -309,7 +309,7 @@ def _attempt(context: JobFacts) -> str:
 
 
 def _next_attempt(job: JobDetails) -> int | None:
-    """Return the number of the current or next attempt. A running job's attempt was counted when it was claimed."""
+    """Return the number of the current or next attempt. A running job's `attempts` already includes the current one."""
     if job.state == "running":
         return job.attempts
     return job.attempts + 1 if job.state in WAITING_STATES else None
