@@ -203,7 +203,7 @@ def test_a_lost_keeper_is_replaced_by_the_next_start(folder, start_user):
 
 
 def keeper_of(folder: Path) -> int:
-    wanted = {embedded.__file__.encode(), str(folder).encode()}
+    wanted = {embedded.server.WATCHER_SCRIPT.encode(), str(folder).encode()}
     deadline = time.monotonic() + 5
     while time.monotonic() < deadline:  # a program that has just been started has no command line for a moment
         for process in Path("/proc").glob("[0-9]*"):
@@ -261,7 +261,7 @@ def test_the_programs_that_made_the_data_are_used_again(folder, start_user, monk
     made_by = EmbeddedPostgres(folder).binaries
     with monkeypatch.context() as patched:
         patched.delenv("PGBUS_PG_BIN", raising=False)
-        patched.setattr(embedded, "find_binaries", lambda: pytest.fail("looked for others"))
+        patched.setattr(embedded.server, "find_binaries", lambda: pytest.fail("looked for others"))
         assert EmbeddedPostgres(folder).binaries == made_by
     monkeypatch.setenv("PGBUS_PG_BIN", str(made_by.parent))
     with pytest.raises(EmbeddedPostgresError, match="that folder has no initdb"):
