@@ -22,7 +22,7 @@ class RetryOutcome(StrEnum):
     """The result of running one retry entry."""
 
     DONE = "done"  # The handler succeeded, and the retry entry was deleted.
-    RESCHEDULED = "put off"  # The handler failed, and another attempt is scheduled.
+    RESCHEDULED = "rescheduled"  # The handler failed, and another attempt is scheduled.
     DEAD = "dead"  # The entry became a dead letter.
     WAITING = "waits"  # The handler was not called, because another entry with the same key may be running.
     LOST = "lost"  # The worker lost its lease and stored nothing.

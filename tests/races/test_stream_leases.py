@@ -124,7 +124,7 @@ def test_a_single_entry_stores_its_outcome_after_its_connection_was_lost(fails):
             raise ValueError
 
     outcome = handled(one, claimed(one)[0], cuts)
-    assert (outcome, waiting()) == (("put off", {2: ("ready", "a", 1)}) if fails else ("done", {}))
+    assert (outcome, waiting()) == (("rescheduled", {2: ("ready", "a", 1)}) if fails else ("done", {}))
 
 
 @pytest.mark.parametrize(("position", "left"), [(4, [2, 3, 4]), (1, [])])
