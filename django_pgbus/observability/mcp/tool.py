@@ -14,6 +14,7 @@ from typing import Any, get_type_hints
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError, create_model
 
 from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.observability.mcp.schema_names import with_released_names
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +53,8 @@ class Tool:
     @property
     def output_schema(self) -> dict[str, Any]:
         """Return the JSON schema of the tool's result."""
-        return self.output_adapter.json_schema(mode="serialization")
+        schema: dict[str, Any] = with_released_names(self.output_adapter.json_schema(mode="serialization"))
+        return schema
 
     def arguments(self, given: Any) -> dict[str, Any]:
         """Validate the client's arguments and return them as keyword arguments. Raise `Refused` if they are invalid."""
