@@ -25,7 +25,7 @@ class PgbusConfig(AppConfig):
         from django_pgbus import checks, log  # noqa: F401
 
         if django.VERSION < (6, 0) and find_spec("django_tasks") is None:
-            return  # System check E007 reports the missing backport.
+            return  # System check E007 reports that the django-tasks backport is missing.
         from django_pgbus.events import running as events  # noqa: F401
         from django_pgbus.streams.consuming import running as streams  # noqa: F401
         from django_pgbus.worker import fixtures
@@ -60,7 +60,7 @@ def _after_syncdb(*, using: str, **kwargs: Any) -> None:
 
 
 def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
-    """Advance sequences that are behind their tables, before the other receivers insert rows."""
+    """Advance sequences that are behind the values in their tables, before other post_migrate receivers insert rows."""
     from django_pgbus.conf import database
     from django_pgbus.worker import sequences
 
@@ -68,7 +68,8 @@ def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> N
         apps.get_model("pgbus", "Schedule")
     except LookupError:  # The app was migrated backwards, so some tables with sequences do not exist.
         return
-    if using == database() and "plan" in kwargs:  # `flush` sends no plan, and leaves no rows.
+    # `flush` also sends post_migrate, but without a migration plan. It leaves no rows for a sequence to be behind.
+    if using == database() and "plan" in kwargs:
         sequences.advance_all()
 
 
@@ -105,5 +106,5 @@ def _declare_streams(*, using: str, apps: Any = installed, **kwargs: Any) -> Non
     if using == database():
         if "plan" in kwargs:
             stream.declare()
-        else:  # `flush` also sends post_migrate, but without a plan.
+        else:  # `flush` also sends post_migrate, but without a migration plan.
             stream.declare_after_flush()

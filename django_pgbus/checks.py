@@ -270,7 +270,7 @@ def _listening() -> Iterator[CheckMessage]:
 
 
 def _connections(alias: str) -> Iterator[CheckMessage]:
-    """Check that the alias has autocommit on, and that its pool has a connection for every job thread."""
+    """Check that the database has autocommit on, and that its connection pool has a connection for every job thread."""
     configured = settings.DATABASES[alias]
     pool = configured.get("OPTIONS", {}).get("pool")
     if pool:

@@ -126,7 +126,7 @@ class Settings:
 
     @property
     def beat_interval(self) -> float:
-        """Return the time between heartbeats in seconds."""
+        """Return the time between a worker's heartbeats in seconds."""
         return self.VISIBILITY_TIMEOUT / 3 if self.BEAT_INTERVAL is None else self.BEAT_INTERVAL
 
 
@@ -176,7 +176,7 @@ def _load(declared: dict[str, Any]) -> Settings:
 
 
 def _read(setting: Any, value: Any) -> Any:
-    """Convert and validate the value of one `Settings` field. A kind that ends in "?" also accepts None."""
+    """Convert and validate the value of one `Settings` field. If the field's `kind` ends in "?", None is valid too."""
     kind, low = setting.metadata["kind"], setting.metadata["low"]
     if value is None and (kind.endswith("?") or setting.default is None):
         return None

@@ -23,7 +23,7 @@ class LanguageMiddleware(Middleware):
         return translation.get_language()
 
     def wrap(self, context: Any, job: WrappedJob) -> AbstractContextManager[Any]:
-        """Activate the captured language. A job without one runs in `LANGUAGE_CODE`."""
+        """Activate the captured language. If none was captured, the job runs in `LANGUAGE_CODE`."""
         return nullcontext() if context is None else translation.override(context)
 
 
@@ -33,7 +33,7 @@ class TimeZoneMiddleware(Middleware):
     name = "timezone"
 
     def capture(self) -> str | dict[str, Any]:
-        """Return the key of the active time zone, or the seconds and name of a fixed offset."""
+        """Return the key of the active time zone, or for a fixed UTC offset its length in seconds and its name."""
         zone: datetime.tzinfo = timezone.get_current_timezone()
         if key := getattr(zone, "key", None) or getattr(zone, "zone", None):  # zoneinfo or pytz
             return str(key)
@@ -42,7 +42,7 @@ class TimeZoneMiddleware(Middleware):
         return {"offset": offset.total_seconds(), "name": zone.tzname(None) or ""}
 
     def wrap(self, context: Any, job: WrappedJob) -> AbstractContextManager[Any]:
-        """Activate the captured time zone. A job without one runs in `TIME_ZONE`."""
+        """Activate the captured time zone. If none was captured, the job runs in `TIME_ZONE`."""
         if isinstance(context, dict):
             context = datetime.timezone(datetime.timedelta(seconds=context["offset"]), context["name"])
         return nullcontext() if context is None else timezone.override(context)

@@ -149,7 +149,7 @@ class EmbeddedPostgres:
     def _lock_file(self) -> int:
         while True:
             self._ensure_folder()
-            with contextlib.suppress(FileNotFoundError):  # Retry if the folder was deleted during the wait.
+            with contextlib.suppress(FileNotFoundError):  # Retry if the folder was deleted while waiting for the lock.
                 file = self._open("lock")
                 fcntl.flock(file, fcntl.LOCK_EX)
                 if os.path.samestat(os.fstat(file), os.stat(self.folder / "lock")):
@@ -170,7 +170,8 @@ class EmbeddedPostgres:
             )
 
     def _create_cluster(self) -> None:
-        fresh = self.folder / "cluster.new"  # Renamed at the end, so an interrupted initdb leaves no partial cluster.
+        # Renamed once initdb succeeds, so an interrupted initdb leaves no partial data directory.
+        fresh = self.folder / "cluster.new"
         shutil.rmtree(fresh, ignore_errors=True)
         fresh.mkdir(mode=0o700)
         self._chown_to_server_user(fresh)
@@ -228,7 +229,7 @@ class EmbeddedPostgres:
         with contextlib.suppress(OSError, ValueError, IndexError):
             process = Path("/proc") / str(int(file.read_text().splitlines()[0]))
             foreign = not (process / "comm").read_text().startswith("postgres")
-            # Without the SYS_PTRACE capability, even root can check only the process's name.
+            # Without the SYS_PTRACE capability, even root cannot inspect the process that has this pid beyond its name.
             with contextlib.suppress(PermissionError):
                 foreign = foreign or (process / "cwd").readlink() != self.cluster
             if foreign:
@@ -261,8 +262,8 @@ class EmbeddedPostgres:
         """
         Wait until no process uses the server, then stop it. Only the watcher process calls this.
 
-        Processes join while holding the `lock` file. Checking again under that lock therefore detects one that has just
-        joined.
+        A process registers as a user of the server while it has the `lock` file locked. Checking for users again under that
+        lock therefore detects a process that has just registered.
         """
         users = self._open("users")
         while True:

@@ -56,7 +56,7 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
 
 
 def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTable], T]) -> T:
-    """Call `insert`. If a partition is missing or the cached table id is stale, fix that and try again."""
+    """Call `insert`. If a partition is missing or the stream's cached id is stale, fix that and try again."""
     for attempt in range(1, MAX_ATTEMPTS + 1):
         log = logs.find(stream)
         if entries > log.partition_size:
@@ -98,7 +98,7 @@ def _is_missing_partition(error: DatabaseError) -> bool:
 
 def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
     """
-    Append with COPY, which fires the table's BEFORE INSERT trigger just as INSERT does.
+    Append entries with COPY. Like INSERT, it fires the trigger that takes a transaction id before any position.
 
     Encoded JSON contains no tabs or newlines, so only backslashes need escaping.
     """

@@ -78,7 +78,7 @@ class Consumer:
 
     @property
     def attempts(self) -> int:
-        """Return how many attempts an entry gets before it becomes a dead letter."""
+        """Return how many attempts an entry gets before it fails permanently and becomes a dead letter."""
         return self.max_attempts or get_settings().MAX_ATTEMPTS
 
     @property
@@ -124,7 +124,7 @@ def consume(
     sensitive: Iterable[str] = (),
 ) -> Callable[[F], F]:
     """
-    Register the decorated function as the handler of one consumer group. Each group has its own cursor in the stream.
+    Register the decorated function as the handler of one consumer group. Each group keeps its own position in the stream.
 
     - `stream`: a `Stream` or its name.
     - `batch_size`: pass the handler a list of up to this many entries. By default it receives one `Entry` per call.

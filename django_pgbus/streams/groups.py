@@ -21,13 +21,13 @@ from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import ensure
 
-# The most groups whose `committed` position one call of roll_forward() advances.
+# The most consumer groups for which one call of roll_forward() records how far they have finished (`committed`).
 MAX_ROLL_FORWARD_GROUPS: Final = 1000
 
 
 def declare(declared: Iterable[Consumer]) -> int:
     """
-    Store the groups of these consumers, create a cursor for each new group, and return the number of groups.
+    Store the groups of these consumers, save a start position for each new group, and return the number of groups.
 
     Missing streams are created too. Locks: stream_groups.
     """
@@ -165,7 +165,7 @@ def _set_paused(stream: str, group: str, *, paused: bool, by: str) -> bool:
     if changed:
         signals.group_paused.send_robust(sender=None, stream=stream, group=group, paused=paused, by=by)
     else:
-        find(stream, group)  # Raises if nothing changed because the group does not exist.
+        find(stream, group)  # No row was updated. Raise StreamDoesNotExist if that is because the group does not exist.
     return changed
 
 
@@ -252,5 +252,5 @@ def repair(stream: str, group: str) -> tuple[int, int]:
 
 
 def new_token() -> uuid.UUID:
-    """Return a random token that identifies one claim."""
+    """Return a random token that identifies one worker's lease on some stream entries."""
     return uuid.uuid4()

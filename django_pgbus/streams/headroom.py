@@ -29,7 +29,7 @@ class Headroom:
         self._seen_at = self._queried_at = float("-inf")
 
     def record_position(self, position: int) -> None:
-        """Record a position that was just issued."""
+        """Remember the stream position that an append in this process has just received."""
         self._position = position
         self._seen_at = time.monotonic()
 

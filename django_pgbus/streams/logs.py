@@ -221,7 +221,7 @@ def _create(stream: int, name: str, size: int) -> None:
 def _create_table(stream: int, name: str, size: int) -> None:
     """Create a stream's table, as the role that owns it. Keep this in sync with the SQL function pgbus_create_log."""
     table = log_table(stream)
-    # An existing table with this id is an orphan: `flush` restarts the ids but does not drop the tables.
+    # An existing table with this id belongs to no stream: Django's `flush` restarts the ids but does not drop the tables.
     drop(stream)
     comment = sql.SQL("COMMENT ON TABLE {} IS {}").format(sql.Identifier(table), sql.Literal(_comment(name, size)))
     run(
@@ -247,7 +247,7 @@ def _create_table(stream: int, name: str, size: int) -> None:
 
 
 def _reuse_table(row: Any, wanted: StreamSpec | None) -> bool:
-    """Reuse an orphaned table for the `wanted` stream if the table was never used. Return whether it was reused."""
+    """Give a table that belongs to no stream to the `wanted` stream, if the table was never used. Return whether it was."""
     if wanted is None or not logs_sql.IS_UNUSED.of(row.stream).row().is_unused:
         return False
     return bool(logs_sql.INSERT_STREAM_WITH_ID.count(id=row.stream, **asdict(wanted)))

@@ -98,8 +98,8 @@ IS_ATTACHED = Statement(
            pg_partition_root(to_regclass(%(table)s::text)) IS NOT NULL AS is_attached
     """
 )
-# Whether the current role must use the SECURITY DEFINER functions to alter the table. That is the case if the table
-# belongs to the owner of those functions, and the current role lacks that owner's privileges.
+# Whether the current role must use pgbus's SECURITY DEFINER functions to alter a stream's table. That is the case if the
+# table belongs to the owner of those functions, and the current role lacks that owner's privileges.
 NEEDS_FUNCTIONS = Statement(
     sql="""
     SELECT EXISTS (
@@ -160,8 +160,8 @@ INSERT_STREAM_WITH_ID = Statement(
     """
 )
 ID_SEQUENCE = Statement(sql="SELECT pg_get_serial_sequence('pgbus_streams', 'id')::regclass::text AS name")
-# Reads the sequence options and triggers that the proof in docs/architecture/streams.md depends on. Trigger type 6
-# means BEFORE INSERT, FOR EACH STATEMENT.
+# Reads the sequence options and triggers that consumers rely on to never skip an entry (see docs/architecture/streams.md).
+# Trigger type 6 means BEFORE INSERT, FOR EACH STATEMENT.
 FAULTS = Statement(
     sql="""
     SELECT log.id, log.name, log.parent IS NULL AS is_missing,
@@ -279,9 +279,9 @@ PARTITION_HEADROOM = Statement(
     ORDER BY log.id
     """
 )
-# Lists the streams that have a retention. `handled` is the lowest `committed` position of the stream's groups, where a
-# group without a cursor counts as 0. `handled` is NULL if the stream has no groups, or if retention may drop unhandled
-# entries.
+# Lists the streams that have a retention period. `handled` is the position up to which all of the stream's consumer groups
+# have finished (their lowest `committed`). A group that has not started counts as 0. `handled` is NULL if the stream has no
+# groups, or if retention may drop unhandled entries.
 RETAINED = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.retention,
@@ -314,9 +314,9 @@ TRY_RETENTION_SESSION_LOCK = Statement(
 RELEASE_RETENTION_SESSION_LOCK = Statement(
     sql="SELECT pg_advisory_unlock(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )
-# Whether the newest entry of a partition is older than the retention. If the partition is empty, the first entry after
-# the partition is tested instead. If there is no such entry, the result is NULL, because an uncommitted transaction may
-# have entries in the partition.
+# Whether the newest entry of a partition is older than the stream's retention period. If the partition is empty, the first
+# entry after the partition is tested instead. If there is no such entry, the result is NULL, because an uncommitted
+# transaction may have entries in the partition.
 IS_PAST_RETENTION = LogStatement(
     sql="""
     SELECT coalesce(

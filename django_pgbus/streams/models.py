@@ -171,7 +171,8 @@ class EntryException(models.Model):
     traceback = models.TextField(_("traceback"), db_default="")
     failed_at = models.DateTimeField(_("failed at"), null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
-    # Copied from the stream when the entry becomes a dead letter, so that retention may drop the original.
+    # Copied from the stream when the entry fails permanently (becomes a dead letter), so that the original can be deleted
+    # when it expires.
     payload = JsonDocument(_("payload"), null=True)
     appended_at = models.DateTimeField(_("appended at"), null=True)
     # True if the entry was being handled with others when the process crashed. It may be the cause, so it is retried in
@@ -208,7 +209,11 @@ class EntryException(models.Model):
 
 
 class RoutedEntry(models.Model):
-    """Records that an entry above the group's cursor has been routed to a queue. Deleted once the cursor passes it."""
+    """
+    Records that a job was enqueued for an entry beyond the consumer group's saved position, so that it gets no second job.
+
+    The row is deleted once the group's position passes the entry.
+    """
 
     pk = models.CompositePrimaryKey("group", "position")
     group = models.ForeignKey(ConsumerGroup, models.CASCADE, db_index=False, related_name="+")

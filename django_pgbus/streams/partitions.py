@@ -33,9 +33,9 @@ SPARE_PARTITIONS: Final = 2
 # The most partitions that one call of drop_before() drops.
 MAX_DROPS_PER_CALL: Final = 20
 LOCK_TIMEOUT: Final = "2s"
-# The lock timeout for statements that block appends while they wait. A concurrent detach blocks nothing while it waits
-# for other transactions. DETACH ... FINALIZE does block: it waits for old snapshots while holding a lock, and an append
-# needs that lock to create a partition.
+# The lock timeout for statements that block appends while they wait. DETACH PARTITION CONCURRENTLY blocks nothing while it
+# waits for other transactions. DETACH ... FINALIZE does block: it waits for old snapshots while holding a lock, and an
+# append needs that lock to create a partition.
 SHORT_LOCK_TIMEOUT: Final = "100ms"
 # SQLSTATEs that mean another session has locked the table, is detaching one of its partitions, or has just done so.
 BUSY_SQLSTATES: Final = frozenset({"55P03", "55000", "40P01", "42P01"})
@@ -69,7 +69,7 @@ def run(statements: Iterable[str]) -> None:
 
 
 def needs_functions(table: str) -> bool:
-    """Return whether this role has to go through the SECURITY DEFINER functions because another role owns the table."""
+    """Return whether another role owns the table, so that this role must alter it through SECURITY DEFINER functions."""
     return bool(logs_sql.NEEDS_FUNCTIONS.row(table=table).needs_functions)
 
 
@@ -205,7 +205,8 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
     try:
         if in_autocommit():
-            # A function cannot detach concurrently, and a pooler does not keep settings or locks between transactions.
+            # DETACH PARTITION CONCURRENTLY cannot run inside an SQL function. It also needs session settings and locks,
+            # which a connection pooler does not keep between transactions.
             needs_plain_detach = by_function or is_pooled(connections[database()])
             (_detach_with_short_lock if needs_plain_detach else _detach_concurrently)(stream, detach)
     except DatabaseError as error:
@@ -242,7 +243,7 @@ def _detach_concurrently(stream: int, detach: Callable[..., None]) -> None:
 
 
 def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
-    """Detach in one transaction with a short lock timeout, because appends queue up behind it while it waits."""
+    """Detach partitions in one transaction with a short lock timeout, because appends are blocked while it waits."""
     with transaction.atomic(using=database()):
         set_lock_timeout(SHORT_LOCK_TIMEOUT)
         if logs_sql.TRY_LOCK_STREAM.row(stream=stream) is not None and retention_lock.try_for_transaction(stream):

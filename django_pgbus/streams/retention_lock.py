@@ -1,5 +1,5 @@
 """
-The lock that keeps a retention sweep from removing entries that have just become needed again.
+The lock that keeps the periodic deletion of expired entries (the sweep) from removing any that are needed again.
 
 Three changes make retention keep more entries: a rewind, a new group, and a longer retention period. A sweep takes the
 lock, reads what it may remove, and removes it before it releases the lock. So once such a change has committed, no
@@ -19,19 +19,19 @@ from django_pgbus.streams import logs_sql
 
 
 def keep_entries(stream: int) -> None:
-    """Keep retention from removing this stream's entries until the transaction ends. Waits for a running sweep."""
+    """Keep this stream's expired entries from being deleted until the transaction ends. Waits for a deletion in progress."""
     logs_sql.KEEP_ENTRIES.tuples(stream=stream)
 
 
 def try_for_transaction(stream: int) -> bool:
-    """Take the retention lock for a sweep until the transaction ends. Return False if another session holds it."""
+    """Take the lock for deleting expired entries, until the transaction ends. Return False if another session holds it."""
     return bool(logs_sql.TRY_RETENTION_LOCK.row(stream=stream).is_locked)
 
 
 @contextmanager
 def try_for_session(stream: int) -> Iterator[bool]:
     """
-    Take the retention lock for a sweep that spans several transactions. Yield False if another session holds it.
+    Take the lock for deleting expired entries, across several transactions. Yield False if another session holds it.
 
     This is a session lock, so do not use it through a connection pooler.
     """

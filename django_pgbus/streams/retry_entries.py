@@ -19,7 +19,7 @@ from django_pgbus.streams.consuming.leases import EntryFailure, GroupId, LeaseId
 
 
 class RetryOutcome(StrEnum):
-    """The result of running one retry entry."""
+    """The result of running the handler for one failed or postponed stream entry."""
 
     DONE = "done"  # The handler succeeded, and the retry entry was deleted.
     RESCHEDULED = "rescheduled"  # The handler failed, and another attempt is scheduled.
@@ -31,7 +31,11 @@ class RetryOutcome(StrEnum):
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class RetryEntry(StreamLease):
-    """A retry entry that this process has claimed. `attempts` includes the attempt that is about to run."""
+    """
+    A failed or postponed stream entry that this process has claimed.
+
+    `attempts` includes the attempt that is about to run.
+    """
 
     id: int
     position: int
@@ -44,7 +48,7 @@ class RetryEntry(StreamLease):
 
     @property
     def holds(self) -> list[LeaseId]:
-        """Return the (id, token) pairs that the heartbeat must renew."""
+        """Return the (id, token) pairs that identify the leases which the worker's heartbeat must renew."""
         return [(id, self.token) for id in {self.id, *self.backlog.values()}]
 
     @property
@@ -168,7 +172,7 @@ def release(retry: RetryEntry) -> int:
 
 def begin(retry: RetryEntry) -> bool:
     """
-    Count the attempt that is about to start. Return False if the lease was lost.
+    Increment the entry's attempt count just before its handler runs. Return False if the lease was lost.
 
     This is separate from the claim so that a crash counts against the entry that was running, but not against the other
     entries that the process had claimed. Locks: stream_exceptions.
@@ -177,7 +181,11 @@ def begin(retry: RetryEntry) -> bool:
 
 
 def done(retry: RetryEntry) -> bool:
-    """Delete a retry entry that was handled. Return False if the lease was lost. Locks: stream_exceptions."""
+    """
+    Delete the retry row of an entry that has now been handled.
+
+    Return False if the lease was lost. Locks: stream_exceptions.
+    """
     return bool(sql.COMPLETE_RETRY.count(id=retry.id, token=retry.token))
 
 

@@ -13,9 +13,10 @@ from django_pgbus.queues.stats import Count
 class HaltReason(StrEnum):
     """The reason why workers have halted a consumer group."""
 
-    FENCE = "fence"  # The cursor was written by a pgbus version that detects uncommitted positions differently.
-    EPOCH = "epoch"  # The cursor belongs to another cluster, or the stream's sequence was replaced.
-    HEAD = "head"  # The cursor is past the end of the stream.
+    # The group's saved position was written by a pgbus version that detects uncommitted positions differently.
+    FENCE = "fence"
+    EPOCH = "epoch"  # The saved position belongs to another PostgreSQL cluster, or the stream's sequence was replaced.
+    HEAD = "head"  # The saved position is past the end of the stream.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +70,7 @@ class HeldByGap:
     """A missing position that blocks the group. The transaction that took it is still running or has rolled back."""
 
     position: int
-    proven: bool  # True if no transaction can commit this position any more, so the next claim will pass it.
+    proven: bool  # True if no transaction can commit this position any more, so the group will skip it.
     writer: Writer | None  # The oldest running transaction, which may be the one that took the position.
 
 

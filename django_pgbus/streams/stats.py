@@ -115,7 +115,7 @@ def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
 
 
 def leases(groups: Iterable[int], limit: int = MAX_LISTED) -> list[LeaseState]:
-    """Return the leased ranges of these groups, ordered by group and position."""
+    """Return the ranges of entries that workers have leased for these groups, ordered by group and position."""
     rows = stats_sql.LEASES.rows(groups=list(groups), most=limit)
     return [
         LeaseState(

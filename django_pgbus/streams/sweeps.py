@@ -1,5 +1,5 @@
 """
-Periodic maintenance for streams: create partitions in advance, advance cursors, and apply retention.
+Periodic maintenance for streams: create partitions in advance, record the groups' progress, and delete expired entries.
 
 Each sweep does a bounded amount of work, and two processes may run the same sweep at the same time.
 """
@@ -94,7 +94,8 @@ def _trim(log: Any) -> int:
         with transaction.atomic(using=database()):
             if logs_sql.TRY_LOCK_STREAM.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
                 return 0
-            # Read again under the lock: a group may have been rewound or added meanwhile.
+            # Read the groups' progress again now that the retention lock is held: a consumer group may have been rewound or
+            # added meanwhile, and need older entries.
             current = logs_sql.RETAINED.row(stream=log.id)
             if current is None:
                 return 0
@@ -124,8 +125,8 @@ def _kept_from(log: Any) -> int:
     size = log.partition_size
     numbers = [found.number for found in partitions.attached(log.id) if not found.is_pending]
     if log.head // size + 1 not in numbers:
-        # Keep everything while the next partition is missing. An append may be about to create it, and could deadlock
-        # with DETACH ... FINALIZE.
+        # Drop no partition while the next partition is missing. An append may be about to create it, and could deadlock
+        # with the DETACH PARTITION ... FINALIZE that dropping may need.
         return 0
     for number in numbers:
         low, upper = number * size, (number + 1) * size

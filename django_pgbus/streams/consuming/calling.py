@@ -31,9 +31,10 @@ from django_pgbus.tasks.redaction.payload_keys import secrets_in
 # The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed
 # open.
 READ_ONLY_SQLSTATE: Final = "25006"
-# The interval at which the worker checks that it still holds the lease while an async handler runs.
+# The interval at which the worker checks, while an async handler runs, that it still holds its lease on the handler's
+# entries.
 LEASE_CHECK_SECONDS: Final = 0.05
-# The modules whose frames are left out at the top of a stored traceback.
+# The modules whose stack frames are left out at the top of a failed entry's stored traceback.
 OUR_FRAMES: Final = (__name__, "django_pgbus.streams.consuming.handling", "django_pgbus.streams.consuming.retries")
 
 
@@ -47,7 +48,7 @@ class RunControl(Protocol):
         """Sleep briefly. Return False if the worker is shutting down."""
 
     def limited(self, held: Range | RetryEntry, timeout: float | None) -> contextlib.AbstractContextManager[None]:
-        """Return a context manager that interrupts a sync handler when it times out or its lease is lost."""
+        """Return a context manager that interrupts a sync handler on timeout, or when the lease on its entries is lost."""
 
     def awaited(self, held: Range | RetryEntry, timeout: float | None) -> contextlib.AbstractContextManager[None]:
         """Return a context manager that reports an async handler as stuck if it runs long past its timeout."""
@@ -84,7 +85,7 @@ def _await_result(
 
 
 async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]], held: Range | RetryEntry) -> None:
-    """Await the handler, and cancel it if it times out or its lease is lost."""
+    """Await the handler, and cancel it if it times out or the worker loses its lease on the entries."""
     limit = asyncio.timeout(consumer.timeout)
 
     async def cancel_when_lost() -> None:
@@ -99,7 +100,8 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
         async with scope.stoppable(consumer.timeout), limit:
             await begin()
     except Exception as error:
-        if watcher.done():  # Once the watcher has reported the lease as lost, ignore any later renewal.
+        # `watcher` ends when it finds the lease on the entries lost. That stands even if the lease was renewed afterwards.
+        if watcher.done():
             raise TaskSuperseded("The handler was cancelled because its lease was lost.") from error
         if limit.expired() and isinstance(error, TimeoutError):
             raise TaskTimeout(f"The handler ran for more than {consumer.timeout:g} seconds.") from error
@@ -146,7 +148,7 @@ def describe_failure(consumer: Consumer, row: Row, error: BaseException) -> Fail
 
 
 def report_hook_failure(consumer: Consumer, rows: Iterable[Row], error: BaseException) -> None:
-    """Report that an on_commit() hook of the handler failed, without the sensitive values of its entries."""
+    """Send a signal that an on_commit() hook of the handler failed, without the sensitive values of its entries."""
     scrubs = [scrub for row in rows if (scrub := scrub_of(consumer, row))]
     if scrubs:
         error = describe(error, scrub=lambda text: reduce(lambda rest, scrub: scrub(rest), scrubs, text)).exc_info

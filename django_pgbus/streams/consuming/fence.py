@@ -21,8 +21,8 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import sql
 
-# The version number of this module's algorithm for passing gaps. It is stored in each group's cursor, and workers
-# refuse to consume a group whose cursor has another number.
+# The version number of this module's algorithm for deciding when a missing stream position may be skipped. It is stored
+# with each consumer group's position (its cursor), and workers refuse to consume a group whose cursor has another number.
 FENCE_VERSION: Final = 1
 # The maximum number of observations that a worker keeps for one stream while it waits for older transactions to end. An
 # observation is a (last issued position, transaction id) pair.
@@ -34,7 +34,8 @@ class Fence:
     """
     One worker's record of which stream positions are final: their transactions have committed or rolled back.
 
-    A group may only move past a missing position once it is final. The record is discarded when the connection changes.
+    A group may only move past a missing position once it is final. The record is discarded when the database connection
+    changes.
     """
 
     # Identifies the PostgreSQL server from which this object's positions were read (`sql.SERVER`). A restart or
@@ -42,17 +43,19 @@ class Fence:
     server: str | None = None
     head: int = 0  # The highest issued position that this worker has seen.
     settled: int = 0  # The transactions of all positions up to this one are known to have ended.
-    # Claims may skip missing positions up to this one. The worker copies `settled` here after checking that no
-    # partition is being attached, because the entries of such a partition could look missing.
+    # When claiming entries, the worker may skip missing positions up to this one. It copies `settled` here after checking
+    # that no partition is being attached, because the entries of such a partition could look missing.
     passable: int = 0
-    # The observations that are not proven yet, as (last issued position, transaction id) pairs, oldest first.
+    # (last issued position, transaction id) pairs, oldest first. Each is kept until all transactions older than its id have
+    # ended, which proves that no more entries can appear up to its position.
     observations: list[tuple[int, int]] = field(default_factory=list)
 
     def observe(self, head: int, xid: int) -> None:
         """
         Record an observation: the stream's last issued position, and a transaction id taken by a later statement.
 
-        If the list is full, the new observation is dropped. The older ones are kept because they will be proven sooner.
+        If the list is full, the new observation is dropped. The older ones are kept because the transactions that they wait
+        for will end sooner.
         """
         newest = self.observations[-1][0] if self.observations else self.settled
         if head > newest and len(self.observations) < MAX_OBSERVATIONS:
@@ -74,7 +77,11 @@ class Fence:
 
     @property
     def wants_more(self) -> bool:
-        """Return whether to call `observe()` again: positions were issued since the last call, and the list has room."""
+        """
+        Return whether to call `observe()` again: positions were issued since its last call.
+
+        Return False if `observations` is full.
+        """
         newest = self.observations[-1][0] if self.observations else self.settled
         return self.head > newest and len(self.observations) < MAX_OBSERVATIONS
 

@@ -73,7 +73,8 @@ class RangeOutcome:
     entries: int = 0
     ended: bool = False
     lost: bool = False
-    # The connection was lost, perhaps during the commit. The caller must look up the lease to learn the outcome.
+    # True if the database connection was lost, perhaps during the commit. To learn whether the outcome was stored, the
+    # caller must check whether the lease on the entries still exists.
     unknown: bool = False
 
 
@@ -109,13 +110,13 @@ class HandlerRun:
     # --- outcome --------------------------------------------------------------------------------------------
 
     def result(self, **more: Any) -> RangeOutcome:
-        """Return the outcome so far."""
+        """Return which entries have been handled so far, and which of them failed."""
         upto = self.high if self.stopped_at is None else self.stopped_at - 1
         failures = [self.failures[position] for position in sorted(self.failures) if position <= upto]
         return RangeOutcome(upto=upto, failures=failures, entries=self.handled, **more)
 
     def end(self, result: RangeOutcome) -> bool:
-        """Store the outcome and end the lease. Return False if the lease was lost."""
+        """Store which entries were handled or failed, and end the lease on them. Return False if the lease was lost."""
         if isinstance(self.held, RetryEntry):
             return retry_entries.end_backlog(self.held, result.upto, result.failures)
         if self.stopped_at is None:
@@ -123,7 +124,7 @@ class HandlerRun:
         return leases.requeue(self.held.token, result.upto, result.failures)
 
     def reset(self) -> None:
-        """Reset the outcome after the transaction was rolled back."""
+        """Forget which entries were handled or failed, because the handler's transaction was rolled back."""
         self.failures.clear()
         self.failed_keys.clear()
         self.handled = 0
@@ -177,7 +178,7 @@ class HandlerRun:
     def one_by_one(self, entries: Sequence[Entry], *, savepoints: bool = False) -> None:
         """Call the handler with each entry in turn, until the worker shuts down or the database connection is lost."""
         # Set when the handler loses the database connection. The remaining entries would fail too, so the loop stops
-        # and leaves them for a later claim.
+        # and leaves them for a worker to claim again later.
         connection_lost = False
         for entry in entries:
             self.check_lease()
@@ -267,7 +268,8 @@ def _handle_in_key_order(run: HandlerRun, entries: list[Entry]) -> None:
     """
     Handle a range of entries so that entries with the same key run in stream order.
 
-    Entries run first if no earlier entry with their key is unfinished. The others wait for the earlier ranges to end.
+    Entries run first if no earlier entry with their key is unfinished. The others wait until the workers that leased those
+    earlier entries have finished.
 
     An entry is postponed and retried separately if it waits too long, or if the earlier entry is itself awaiting a retry.
     """
@@ -327,7 +329,7 @@ def _wait_for_keys(run: HandlerRun, entries: list[Entry]) -> list[Entry]:
 
 def in_transaction(run: HandlerRun, entries: list[Entry]) -> RangeOutcome:
     """
-    Run the handler and end the lease in one transaction.
+    Run the handler and mark its entries as handled, in one transaction.
 
     If that fails, repeat it with a savepoint around each entry, so that only the failing entries are rolled back.
     """
@@ -431,7 +433,8 @@ def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
 def _checked_key(key: str) -> str:
     if problem := key_problem(key):
         raise InvalidKey(f"The key of an entry {problem}.")
-    # Replace characters that the database encoding cannot store. They would make every claim of the range fail.
+    # Replace characters in the key that the database encoding cannot store. Keys are stored when entries are claimed, so
+    # such a character would make every claim of these entries fail.
     return stored(key if first_missing(key) is None else storable(key))
 
 

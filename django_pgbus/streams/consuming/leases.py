@@ -2,7 +2,8 @@
 Claim, renew, reclaim and commit ranges of stream entries.
 
 A range is a run of consecutive entries, at the positions (low, high], that a worker leases under a random token. The
-worker generates the token before it claims, so it can look the lease up if the reply is lost with the connection.
+worker generates the token before it claims, so it can look the lease up if the connection breaks before the database
+replies.
 """
 
 from __future__ import annotations
@@ -23,10 +24,11 @@ from django_pgbus.streams.partitions import in_autocommit
 
 Row = tuple[int, int, str]  # position, microseconds since 1970, payload
 
-# After this many claims without a commit, a range of entries is split up and each entry is retried separately. This
-# isolates an entry that crashes the worker.
+# Once a range of entries has been claimed this many times without being finished, it is split up and each entry is retried
+# separately. This isolates an entry that crashes the worker.
 SPLIT_AFTER_CLAIMS: Final = 3
-# Identifies a lease: the id of a retry entry (None for a range), and the token.
+# Identifies a lease: the row id of an entry that is retried separately (None for a range of entries), and the lease's
+# random token.
 LeaseId = tuple[int | None, uuid.UUID]
 
 _position = itemgetter(0)
@@ -75,7 +77,7 @@ class StreamLease:
 
     @property
     def holds(self) -> list[LeaseId]:
-        """Return the (id, token) pairs that the heartbeat must renew."""
+        """Return the (id, token) pairs that identify the leases which the worker's heartbeat must renew."""
         raise NotImplementedError
 
     @property
@@ -86,7 +88,7 @@ class StreamLease:
     @property
     def is_lost(self) -> bool:
         """
-        Return whether another worker may have taken over.
+        Return whether another worker may have taken over the leased entries.
 
         That is the case if a heartbeat found the lease gone, or if the lease was not renewed in time by this process's
         clock.
@@ -125,8 +127,9 @@ class RangeClaim:
     """
     The result of one claim.
 
-    `range` is the leased range, or None if there were no entries to lease. `claimed` is the cursor's new position, or
-    None if the cursor could not be used. `freed` is true if the lease of the previous range was deleted.
+    `range` is the leased range, or None if there were no entries to lease. `claimed` is the consumer group's new position
+    in the stream, or None if its cursor row could not be used. `freed` is true if the lease of the previous range was
+    deleted.
     """
 
     range: Range | None = None
@@ -136,7 +139,7 @@ class RangeClaim:
     @property
     def elsewhere(self) -> bool:
         """
-        Return whether the cursor was not in the expected state, so that the worker must read it again.
+        Return whether the group's cursor (its saved position) was not as expected, so that the worker must read it again.
 
         Another worker may have moved the cursor, or the group may be paused, rewound or no longer match its stream.
         """

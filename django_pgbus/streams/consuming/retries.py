@@ -45,7 +45,7 @@ from django_pgbus.tasks.execution.failures import FailureDescription, describe
 # The most entries of one key that are handled in one run. The limit exists because the statement that stores the
 # outcome, END_BACKLOG, takes time quadratic in the number of entries that remain unfinished.
 MAX_BACKLOG_ENTRIES: Final = 500
-# How long a retry entry is postponed when another entry with the same key may be running.
+# How long the retry of a stream entry is postponed when another entry with the same key may be running.
 KEY_BUSY_DELAY_SECONDS: Final = 0.25
 # The time between attempts to store an outcome while the database is unreachable.
 RECONNECT_SECONDS: Final = 0.5
@@ -78,12 +78,14 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
         retry_entries.release_backlog(retry)
     rows = retry_entries.gather_backlog(retry, min(consumer.limit, MAX_BACKLOG_ENTRIES))
     # Handle the key's waiting entries together only if all are still in the stream. If retention has removed some,
-    # handle only this entry. The leases on the others expire, and they are tried one by one.
+    # handle only this entry. The worker's leases on the others expire, and they are then tried one by one.
     if rows and len(rows) == len(retry.backlog):
         handled = _handle_backlog(
             HandlerRun(consumer, retry, rows, control, dict.fromkeys(retry.backlog, retry.key)), retry
         )
-        if handled.lost:  # A rewind may have deleted only some of the claimed entries. Release the others.
+        # Rewinding the consumer group may have deleted only some of the claimed retry rows. Release the others, so that any
+        # worker can claim them.
+        if handled.lost:
             retry_entries.release_backlog(retry)
         return handled
     return _handle_one(consumer, retry, retry.row, control)
@@ -103,7 +105,7 @@ def _handle_backlog(run: HandlerRun, retry: RetryEntry) -> RangeOutcome:
 
 
 def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunControl) -> RetryOutcome:
-    """Count an attempt, call the handler with one entry, and store its success or failure."""
+    """Increment the entry's attempt count, call the handler with it, and store its success or failure."""
     if not retry_entries.begin(retry) or retry.is_lost:
         return RetryOutcome.LOST
     entry = Entry(consumer.stream, retry.position, None, row[1], retry.attempts)
@@ -184,8 +186,9 @@ def _store(retry: RetryEntry, control: RunControl, write: Callable[[], bool], *,
     is_first = True
     while True:
         try:
-            # Check that the lease exists before the first write. If the connection broke while the handler ran, this
-            # read fails instead of the write, so there is no doubt about whether the write was committed.
+            # Before the first try at writing the outcome, check that the entry's lease still exists. If the connection
+            # broke while the handler ran, this read fails instead of the write, so there is no doubt about whether the
+            # write was committed.
             return (retry.in_doubt or not leases.lost(retry.holds)) and leases.settle(retry, write, dead=dead)
         except Exception as error:
             if not is_connection_loss(error):

@@ -33,9 +33,9 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.partitions import in_autocommit
 from django_pgbus.tasks import payload
 
-# The most entries above the cursor that one routing step reads.
+# The most entries after the consumer group's saved position that one routing transaction reads.
 MAX_SCANNED_ENTRIES: Final = 5000
-# The most entries that one transaction routes.
+# The most stream entries that one transaction turns into jobs.
 MAX_ROUTED_ENTRIES: Final = 1000
 
 
@@ -92,8 +92,9 @@ def route_in_transaction(
     `fence` records which missing positions can no longer be committed. The caller must make sure that this record stays
     valid, normally by opening the transaction just before this call.
     """
-    # Use the stream's last position as read before this transaction. Gap detection (fence.py) pairs it with this
-    # transaction's id, and is only correct if the position was read before the id was assigned.
+    # Use the stream's last position as read before this transaction. To learn when a missing position can no longer be
+    # committed, fence.py pairs it with this transaction's id. That is only correct if the position was read before the id
+    # was assigned.
     head = fence.head
     cursor = sql.LOCK_TO_ROUTE.of(group.stream).row(
         group=group.id, fence=FENCE_VERSION, system=system, server=fence.server
@@ -142,7 +143,7 @@ def route_in_transaction(
 
 
 def _last_contiguous(mark: int, positions: Sequence[int], end: int) -> int:
-    """Return how far the positions after the cursor (`mark`) continue without a gap. The result is at most `end`."""
+    """Return the last position of the unbroken run of entries after the position `mark`, but at most `end`."""
     for position in positions:
         if position != mark + 1 or position > end:
             break

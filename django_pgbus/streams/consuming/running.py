@@ -48,7 +48,7 @@ class RunnableEntry(Runnable):
         return self._by_topic.get(topic, self)
 
     def open(self, call: Call, worker: str) -> None:
-        """Decode the entry from the job, and make it the handler's argument."""
+        """Decode the stream entry stored in the job, and make it the handler's argument."""
         call.subject = entry_in(call.delivery)
         call.args = ([call.subject] if self._takes_list else call.subject,)
 
@@ -62,7 +62,7 @@ class RunnableEntry(Runnable):
 
 def _fallback_consumer(found: list[Consumer]) -> Consumer:
     """
-    Return the options to use for jobs whose group was renamed or removed.
+    Return the `@consume` options to use for jobs whose consumer group was renamed or removed.
 
     The result treats a payload key as sensitive if any consumer in `found` does.
     """

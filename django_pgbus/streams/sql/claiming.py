@@ -64,7 +64,8 @@ PROBE = Statement(
     WHERE groups.id = ANY (%(groups)s::bigint[])
     """
 )
-# Whether the entry right after the cursor is visible. If so, it can be claimed without waiting for any gap.
+# Whether the entry right after a consumer group's saved position is visible. If so, it can be claimed without waiting for
+# another transaction to end.
 NEXT_ENTRY_EXISTS = LogStatement(
     sql="""
     SELECT EXISTS (SELECT FROM pgbus_stream_0 WHERE position = %(position)s::bigint)
@@ -72,8 +73,9 @@ NEXT_ENTRY_EXISTS = LogStatement(
 )
 # Whether another session may be attaching a partition right now. PostgreSQL first makes the commit visible, then tells
 # other sessions about the new partition, and only then releases its lock on the table. A query planned in between
-# misses that partition, and would mistake its entries for gaps. A worker therefore first learns that the transactions
-# of some missing positions have ended, then runs this check, and only then sends a claim that may skip those positions.
+# misses that partition, and would mistake its entries for rolled-back positions. A worker therefore first learns that the
+# transactions of some missing positions have ended, then runs this check, and only then sends a claim that may skip those
+# positions.
 IS_REPARTITIONED = LogStatement(
     sql="""
     SELECT EXISTS (
@@ -88,7 +90,7 @@ IS_REPARTITIONED = LogStatement(
 )
 # Claims the next range of entries for a group, and deletes the lease of the finished range `done`.
 # - It must be the first statement of its transaction. Its transaction id is then newer than `head`, which an earlier
-#   statement read, as gap detection requires (see consuming/fence.py).
+#   statement read. consuming/fence.py needs that order to tell when a missing position can be skipped.
 # - `settled` is the position up to which the worker already knew that all appends have ended. Another worker may have
 #   stored a higher value in the cursor, but the claim must not use that value: after waiting for the lock, this
 #   statement sees the newest version of the cursor, but still sees the entries through its older snapshot.

@@ -38,8 +38,8 @@ ADD_CURSOR = Statement(
     """
 )
 # Finds the start for a group with `start=<datetime>`: the last visible position before the first entry appended at or
-# after `since`. Starting there includes any gap between the two, which may still be filled. The scan is not bounded,
-# but it runs only once, when the group is created.
+# after `since`. Starting there includes any missing positions between those two entries, which a running transaction may
+# still commit. The scan is not bounded, but it runs only once, when the group is created.
 LAST_BEFORE = LogStatement(
     sql="""
     SELECT max(position)
@@ -60,10 +60,10 @@ LOCK_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# A rewind runs DROP_LEASES, DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the lock order.
-# This statement deletes the leases above `position`. Leases below it are unfinished work and continue. A lease that
-# spans `position` is shortened to end there. It also expires and gets a new token, so that any worker can take over its
-# remaining entries.
+# Rewinding a consumer group to `position` runs DROP_LEASES, DROP_KEYS and DROP_RETRY_ENTRIES in this order, which is the
+# order in which their tables must be locked. This statement deletes the leases above `position`. Leases below it are
+# unfinished work and continue. A lease that spans `position` is shortened to end there. It also expires and gets a new
+# token, so that any worker can take over its remaining entries.
 DROP_LEASES = Statement(
     sql="""
     WITH above AS MATERIALIZED (
@@ -199,8 +199,9 @@ RAISE_COMMITTED = Statement(
     """,
     locks=("stream_cursors", "stream_routed"),
 )
-# Binds a cursor to the current cluster and sequence. It discards what the cursor recorded about ended transactions,
-# since that refers to the old cluster or sequence. `claimed` and `committed` do not change.
+# Restarts a halted consumer group by storing the current cluster and stream sequence in its cursor row. It discards what
+# the cursor recorded about ended transactions, since that refers to the old cluster or sequence. `claimed` and `committed`
+# do not change.
 REPAIR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors AS cursors

@@ -39,11 +39,12 @@ BLOCKED_KEYS = Statement(
           )
     """
 )
-# Checks that a claimed retry entry may run. An operator can redrive a dead letter (make it ready to run again) while
-# later entries with the same key are already running. So a worker runs this check for every retry entry that has a key,
-# after the claim has committed. If two workers claimed entries of one key at the same time, the second worker to check
-# sees the other's claim. A redriven entry, whose row holds a copy of the payload, also waits for the ranges of entries
-# that were leased when it was first checked. Workers that lease a range later see the redriven entry and wait for it.
+# Checks that a claimed retry entry (a failed or postponed stream entry) may run. An operator can redrive a dead letter
+# (make it ready to run again) while later entries with the same key are already running. So a worker runs this check for
+# every retry entry that has a key, after the claim has committed. If two workers claimed entries of one key at the same
+# time, the second worker to check sees the other's claim. A redriven entry, whose row holds a copy of the payload, also
+# waits for the ranges of entries that were leased when it was first checked. Workers that lease a range later see the
+# redriven entry and wait for it.
 MAY_RUN_NOW = Statement(
     sql="""
     WITH noted AS (
@@ -149,8 +150,8 @@ READ_POSITIONS = LogStatement(
     """
 )
 # Stores the outcome of handling several postponed entries of one key together. The retry entries at `positions` are
-# updated and kept, and the others are deleted. As with COMMIT, nothing is written if the worker has lost the lease on
-# any of them.
+# updated and kept, and the others are deleted. As with the COMMIT statement in ranges.py, nothing is written if the worker
+# has lost the lease on any of them.
 END_BACKLOG = Statement(
     sql="""
     WITH mine AS MATERIALIZED (

@@ -22,8 +22,8 @@ ROUTED_IN_RANGE = Statement(
       AND position <= %(high)s::bigint
     """
 )
-# Finds a lease by its token. A worker uses this to learn whether a claim succeeded if the connection broke before the
-# reply.
+# Finds the lease on a range of stream entries by its token. If the connection broke while a worker was claiming those
+# entries, the worker uses this to learn whether the claim succeeded.
 FIND_LEASE = Statement(
     sql="""
     SELECT id, low, high, reclaims FROM pgbus_stream_leases WHERE token = %(token)s::uuid
@@ -70,7 +70,8 @@ RECLAIM = Statement(
     """,
     locks=("stream_leases",),
 )
-# Renews the leases on ranges of stream entries. Locked rows are skipped, because they are being committed or reclaimed.
+# Renews the leases on ranges of stream entries. Locked rows are skipped, because those ranges are being finished or taken
+# over by another worker.
 RENEW = Statement(
     sql="""
     WITH mine AS MATERIALIZED (

@@ -1,11 +1,16 @@
-"""Statements that claim retry entries, store their outcomes, and manage dead letters."""
+"""
+Statements that claim retry entries, store their outcomes, and manage dead letters.
+
+A retry entry is a stream entry that failed or was postponed. A dead letter is one that failed permanently.
+"""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
-# Claims retry entries that are due. An entry with a key is claimed only if no earlier entry with that key awaits a
-# retry or is in a range that a worker has leased. The subquery `earlier` is written so that the planner can only use
-# the index on the key. With another index, the subquery would scan all of the group's retry entries for each candidate.
+# Claims failed or postponed stream entries that are due. An entry with a key is claimed only if no earlier entry with that
+# key awaits a retry or is in a range that a worker has leased. The subquery `earlier` is written so that the planner can
+# only use the index on the key. With another index, the subquery would scan all of the group's retry entries for each
+# candidate.
 CLAIM_RETRY_ENTRIES = Statement(
     sql="""
     WITH due AS MATERIALIZED (
@@ -155,7 +160,8 @@ RESCHEDULE_RETRY = Statement(
     """,
     locks=("stream_exceptions",),
 )
-# Turns a retry entry into a dead letter. It stores a copy of the payload, because retention may now drop the original.
+# Marks a stream entry as permanently failed (a dead letter). It stores a copy of the payload, because the original may now
+# be deleted when it expires.
 DEAD_LETTER_RETRY = Statement(
     sql="""
     UPDATE pgbus_stream_exceptions AS exception

@@ -23,9 +23,10 @@ LOCK_TO_ROUTE = LogStatement(
     """,
     locks=("stream_cursors",),
 )
-# Reads the visible entries above the cursor, and whether each has already been routed. An earlier statement of this
-# transaction has locked the cursor, so this one sees everything that previous lock holders routed. The row with
-# position 0 is not an entry: it carries the last issued position, the snapshot's xmin and this transaction's id.
+# Reads the visible entries after a consumer group's cursor (its saved position), and whether each already has a job. An
+# earlier statement of this transaction has locked the cursor, so this one sees everything that previous lock holders
+# routed. The row with position 0 is not an entry: it carries the last issued position, the snapshot's xmin and this
+# transaction's id.
 UNROUTED = LogStatement(
     sql="""
     WITH visible AS MATERIALIZED (
@@ -72,8 +73,9 @@ RECORD_ROUTED = Statement(
     FROM unnest(%(positions)s::bigint[]) AS routed (position)
     """
 )
-# Advances the cursor of a routing group. The group may still have ranges or retry entries from before `route_to` was
-# added. In that case `committed` stays where it is until they have been routed too.
+# Advances the saved position of a consumer group that turns its entries into jobs. The group may still have leased or
+# failed entries from before `route_to` was added. In that case `committed` stays where it is until they have been routed
+# too.
 ADVANCE_CURSOR = Statement(
     sql="""
     UPDATE pgbus_stream_cursors
@@ -94,8 +96,9 @@ ADVANCE_CURSOR = Statement(
     """,
     locks=("stream_cursors",),
 )
-# Deletes the records of routed entries that the cursor has passed. During a deployment, a worker without `route_to` may
-# still hold a range below the cursor. The records for that range are kept, so that the worker skips those entries.
+# Deletes the records of which entries already have jobs, once the group's cursor has passed those entries. During a
+# deployment, a worker without `route_to` may still hold a lease on a range of entries below the cursor. The records for
+# that range are kept, so that the worker skips those entries.
 PURGE_ROUTED = Statement(
     sql="""
     DELETE FROM pgbus_stream_routed
