@@ -12,7 +12,7 @@ from django_pgbus.tasks import payload
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.enqueueing.bulk import Outcome
-from django_pgbus.tasks.execution.current import current_job
+from django_pgbus.tasks.execution import scope
 
 # How the JSON payload of a scheduled job begins. The run time is stored as the payload's first key, so the job tables need
 # no column for it. Workers of older releases ignore that key.
@@ -25,7 +25,7 @@ def current_slot() -> datetime | None:
 
     The time has the UTC offset of the schedule's time zone. It stays the same in retries.
     """
-    job = current_job.get()
+    job = scope.running_job()
     if job is None or not job.payload.startswith(SLOT_PREFIX):
         return None
     start = len(SLOT_PREFIX)

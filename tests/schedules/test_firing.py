@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import logging
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from threading import Thread
 
 import pytest
 from django.contrib.auth.models import Permission
 from django.db import OperationalError
 from django.test import override_settings
 
-from django_pgbus import current_slot, run_schedule, schedule
+from django_pgbus import current_slot, run_schedule, schedule, task
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import firing, store
 from django_pgbus.schedules.firing import Firer
@@ -18,6 +20,7 @@ from django_pgbus.schedules.skips import MAX_RECORDS, read_skips
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.tasks.compat import BaseTaskBackend, task_enqueued
 from django_pgbus.testing import enqueued, run_enqueued
+from tests.running import run_burst
 from tests.schedules import support
 from tests.schedules.support import HOURLY, at, clock, fire, other, plain, queued_slots, row, skips  # noqa: F401
 
@@ -137,6 +140,16 @@ def test_without_time_zone_support(settings):
     assert Firer("").next_due()[1] == at(1) + timedelta(days=1)
 
 
+@task
+def in_threads():
+    slots = []
+    thread = Thread(target=lambda: slots.append(current_slot()))
+    thread.start()
+    thread.join()
+    with ThreadPoolExecutor(1) as pool:
+        return [*slots, pool.submit(current_slot).result()]
+
+
 class TestCurrentSlot:
     @pytest.mark.parametrize("task", [plain, support.asynchronous, support.transactional], ids=lambda task: task.name)
     def test_has_the_offset_of_the_schedule(self, task):
@@ -144,6 +157,14 @@ class TestCurrentSlot:
         fire(at(1, 20))
         assert run_enqueued()[0].return_value == "2127-01-01T02:00:00+01:00"
         assert current_slot() is None
+
+    @pytest.mark.django_db(transaction=True)
+    def test_is_known_in_threads_that_the_task_starts(self):
+        schedule("one", in_threads, cron=HOURLY)
+        (job,) = fire(at(1)).results
+        run_burst()
+        job.refresh()
+        assert job.return_value == [at(1)] * 2
 
     def test_survives_retries_and_a_redrive(self):
         schedule("one", support.failing, cron=HOURLY)

@@ -11,7 +11,6 @@ from django_pgbus.tasks import lifecycle, results
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTaskResult, task_backends
 from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.current import current_job
 
 # Called with the id of each running job that this process cancels. The test helpers use it, because they have no worker
 # that could read the request from the database.
@@ -48,7 +47,7 @@ def is_cancelled() -> bool:
 
     Once this has returned True, the job ends as cancelled even if its function returns normally.
     """
-    job = current_job.get() or scope.owning_job()
+    job = scope.running_job()
     if job is None or not job.discard:
         return False
     job.cancel_seen = True

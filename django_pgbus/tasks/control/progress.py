@@ -21,7 +21,6 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult, task_backends
 from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.execution.runnable import Call, known
 from django_pgbus.tasks.masking import MASK
 
@@ -46,7 +45,7 @@ def report_progress(done: int, total: int, message: str = "") -> None:
         total = _checked_count("total", total)
     if type(message) is not str:
         message = _checked_message(message)
-    if (job := current_job.get() or scope.owning_job()) is not None:
+    if (job := scope.running_job()) is not None:
         job.progress = ProgressReport(done, total, message)
 
 

@@ -181,8 +181,10 @@ def of_thread(thread_id: int, since: float) -> Scope | None:
     return scope
 
 
-def owning_job() -> Delivery | None:
-    """Return the job on whose behalf this thread is running, such as the job that started the thread, or None."""
+def running_job() -> Delivery | None:
+    """Return the job that the caller runs in, or None. A thread that a job has started belongs to that job."""
+    if (job := current_job.get()) is not None:
+        return job
     scope = of_async_job.get() or thread_state.scope
     return None if scope is None or scope.closed else scope.job
 
