@@ -25,6 +25,7 @@ from django_pgbus.tasks.compat import (
     Task,
     TaskResult,
     TaskResultDoesNotExist,
+    task_backends,
 )
 from django_pgbus.tasks.enqueueing import storing
 from django_pgbus.tasks.enqueueing.calls import check_arguments
@@ -140,6 +141,11 @@ class PgbusBackend(BaseTaskBackend):
     def check(self, **kwargs: Any) -> list[Any]:
         """Run the system checks for this backend's entry in `TASKS`."""
         return list(check_backend(self))
+
+
+def is_foreign(result: AnyTaskResult) -> bool:
+    """Return whether a result belongs to a backend in TASKS that is not a PgbusBackend."""
+    return result.backend in task_backends.settings and not isinstance(task_backends[result.backend], PgbusBackend)
 
 
 def _with_context(arguments: Payload, context: str) -> Payload:

@@ -17,7 +17,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResultStatus, task_backends
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus, task_backends
 from django_pgbus.tasks.execution.running_result import History, history
 from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lookup import find_task
@@ -49,6 +49,20 @@ def parsed_id(result_id: object) -> int | None:
         return None
     number = int(text)
     return number if number <= _MAX_ID else None
+
+
+def job_id_of(result_or_id: object) -> int | None:
+    """
+    Return the id of a job that is given as a result or an id, or None if no stored job can have this id.
+
+    Raise TypeError for any other value. The caller must check the backend of a result, because another backend's id could
+    match an unrelated job here.
+    """
+    if isinstance(result_or_id, TaskResult):
+        return parsed_id(result_or_id.id)
+    if isinstance(result_or_id, bool) or not isinstance(result_or_id, (str, int)):
+        raise TypeError(f"Expected a task result or its id, got {type(result_or_id).__name__}.")
+    return parsed_id(result_or_id)
 
 
 def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -> AnyTaskResult:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from asgiref.sync import sync_to_async
 
 from django_pgbus.tasks import lifecycle, results
-from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import AnyTaskResult, task_backends
+from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
 from django_pgbus.tasks.execution import scope
 
 # Called with the id of each running job that this process cancels. The test helpers use it, because they have no worker
@@ -26,7 +26,13 @@ def cancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> b
 
     Inside a transaction, the cancellation takes effect when the transaction commits.
     """
-    id = _job_id(result_or_id)
+    if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
+        if result_or_id.is_finished:
+            return False
+        raise ValueError(
+            f"Only jobs of a PgbusBackend can be cancelled, got a result of backend {result_or_id.backend!r}."
+        )
+    id = results.job_id_of(result_or_id)
     if id is None:
         return False
     outcome = lifecycle.discard([id], force=force)
@@ -52,18 +58,3 @@ def is_cancelled() -> bool:
         return False
     job.cancel_seen = True
     return True
-
-
-def _job_id(result_or_id: AnyTaskResult | str | int) -> int | None:
-    """Return the id of the job, or None if no stored job can have this id."""
-    if isinstance(result_or_id, (str, int)) and not isinstance(result_or_id, bool):
-        return results.parsed_id(result_or_id)
-    result: Any = result_or_id
-    if not (hasattr(result, "backend") and hasattr(result, "is_finished")):
-        raise TypeError(f"Expected a TaskResult or a job id, got {type(result).__name__}.")
-    # Another backend's id could match an unrelated job here.
-    if result.backend in task_backends.settings and not isinstance(task_backends[result.backend], PgbusBackend):
-        if result.is_finished:
-            return None
-        raise ValueError(f"Only jobs of a PgbusBackend can be cancelled, got a result of backend {result.backend!r}.")
-    return results.parsed_id(result.id)

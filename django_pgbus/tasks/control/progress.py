@@ -18,8 +18,8 @@ from django_pgbus.progress.store import JobProgress
 from django_pgbus.queues.message import Delivery, ProgressReport
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
-from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.compat import AnyTaskResult, TaskResult, task_backends
+from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.runnable import Call, known
 from django_pgbus.tasks.masking import MASK
@@ -60,7 +60,9 @@ def get_progress(result_or_id: AnyTaskResult | str | int) -> JobProgress | None:
 
     Return None if the job is unknown, is waiting to run or to be retried, or has reported nothing in its latest attempt.
     """
-    id = _job_id(result_or_id)
+    if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
+        return None
+    id = results.job_id_of(result_or_id)
     return None if id is None else store.read([id]).get(id)
 
 
@@ -123,15 +125,3 @@ def _checked_message(message: object) -> str:
     if not isinstance(message, (str, Promise)):
         raise TypeError(f"message must be a string, got {type(message).__name__}.")
     return str(message)  # A lazy translation is resolved here, in the job's language.
-
-
-def _job_id(result_or_id: object) -> int | None:
-    """Return the id of the job, or None if no stored job can have this id."""
-    if isinstance(result_or_id, TaskResult):
-        alias = result_or_id.backend
-        # Another backend's id could match an unrelated job here.
-        is_foreign = alias in task_backends.settings and not isinstance(task_backends[alias], PgbusBackend)
-        return None if is_foreign else results.parsed_id(result_or_id.id)
-    if isinstance(result_or_id, bool) or not isinstance(result_or_id, (str, int)):
-        raise TypeError(f"Expected a task result or its id, got {type(result_or_id).__name__}.")
-    return results.parsed_id(result_or_id)

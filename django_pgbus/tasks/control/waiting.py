@@ -12,7 +12,7 @@ import asyncio
 import time
 from collections.abc import Iterator
 from datetime import timedelta
-from typing import Any, Final, ParamSpec, TypeVar, overload
+from typing import Final, ParamSpec, TypeVar, overload
 
 from asgiref.sync import sync_to_async
 from django.db import connections
@@ -21,7 +21,7 @@ from django.db.transaction import TransactionManagementError
 from django_pgbus.conf import database
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, results
-from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     AnyTaskResult,
@@ -52,8 +52,9 @@ def wait_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | ti
     TaskResultDoesNotExist for an unknown job. Waiting for an unfinished job is refused inside a transaction
     (TransactionManagementError) and inside a job (RuntimeError).
     """
+    id = results.job_id_of(result_or_id)
     pauses = _pauses(result_or_id, timeout)
-    while (finished := _finished(result_or_id)) is None:
+    while (finished := _finished(result_or_id, id)) is None:
         time.sleep(next(pauses))
     return finished
 
@@ -64,16 +65,15 @@ async def await_for_result(result_or_id: TaskResult[P, R], timeout: float | time
 async def await_for_result(result_or_id: str | int, timeout: float | timedelta) -> AnyTaskResult: ...
 async def await_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | timedelta) -> AnyTaskResult:
     """See wait_for_result(). No thread is occupied between the polls."""
+    id = results.job_id_of(result_or_id)
     pauses = _pauses(result_or_id, timeout)
-    while (finished := await sync_to_async(_finished, thread_sensitive=True)(result_or_id)) is None:
+    while (finished := await sync_to_async(_finished, thread_sensitive=True)(result_or_id, id)) is None:
         await asyncio.sleep(next(pauses))
     return finished
 
 
 def _pauses(result_or_id: object, timeout: object) -> Iterator[float]:
-    """Check the arguments and return the pauses between polls. The iterator raises TimeoutError when time is up."""
-    if isinstance(result_or_id, bool) or not isinstance(result_or_id, (TaskResult, str, int)):
-        raise TypeError(f"Expected a task result or its id, got {type(result_or_id).__name__}.")
+    """Check the timeout and return the pauses between polls. The iterator raises TimeoutError when time is up."""
     seconds = _checked_timeout(timeout)
     deadline = time.monotonic() + seconds
 
@@ -96,27 +96,25 @@ def _checked_timeout(timeout: object) -> float:
     return float(seconds)
 
 
-def _finished(result_or_id: AnyTaskResult | str | int) -> AnyTaskResult | None:
+def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTaskResult | None:
     """
     Return the job's result if it has finished, otherwise None.
 
     Raise if the job is unfinished and the caller must not wait for it, because it is inside a transaction or a job.
     """
-    id: Any = result_or_id
     alias = DEFAULT_TASK_BACKEND_ALIAS
     if isinstance(result_or_id, TaskResult):
         if result_or_id.is_finished:
             return result_or_id
-        id, alias = result_or_id.id, result_or_id.backend
-        if alias in task_backends.settings and not isinstance(task_backends[alias], PgbusBackend):
+        alias = result_or_id.backend
+        if is_foreign(result_or_id):
             raise ValueError(
                 f"Cannot wait for a result of the backend {alias!r}: expected a PgbusBackend, "
                 f"got {type(task_backends[alias]).__name__}."
             )
-    number = results.parsed_id(id)
-    found = None if number is None else lifecycle.find(number)
+    found = None if id is None else lifecycle.find(id)
     if found is None or found.topic is not None:
-        raise TaskResultDoesNotExist(id)
+        raise TaskResultDoesNotExist(getattr(result_or_id, "id", result_or_id))
     if found.finished_at is not None:
         return results.stored(found, alias)
     _refuse_inside_job()
