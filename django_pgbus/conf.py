@@ -11,7 +11,6 @@ import contextlib
 import difflib
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
-from datetime import timedelta
 from functools import cache
 from typing import Any
 
@@ -19,6 +18,7 @@ from django.conf import settings as django_settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 
+from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
 
 ANY_QUEUE = "*"
@@ -195,8 +195,8 @@ def _read(setting: Any, value: Any) -> Any:
         if not isinstance(value, bool):
             raise TypeError(f"must be True or False, not {short_repr(value)}.")
         return value
-    if isinstance(value, timedelta) and kind == "duration":
-        value = value.total_seconds()
+    if kind == "duration" and (seconds := as_seconds(value)) is not None:
+        value = seconds
     if isinstance(value, bool) or not isinstance(value, (int, float)) or value != value:
         raise TypeError(
             f"must be a number{' of seconds or a timedelta' if kind == 'duration' else ''}, not {short_repr(value)}."

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
 
 
@@ -145,8 +146,8 @@ class Snooze(Exception):
     """Raise this in a task to run the job again after `delay` (seconds or a timedelta), without counting an attempt."""
 
     def __init__(self, delay: float | timedelta) -> None:
-        seconds = delay.total_seconds() if isinstance(delay, timedelta) else delay
-        if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < 1e9:
+        seconds = as_seconds(delay)
+        if seconds is None or not 0 <= seconds < 1e9:
             raise ValueError(
                 f"Snooze expects a non-negative number of seconds or a timedelta, got {short_repr(delay)}."
             )

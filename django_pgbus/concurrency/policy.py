@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final, Literal, get_args
 
+from django_pgbus.durations import as_seconds
+
 Key = Callable[..., str]
 OnConflict = Literal["block", "discard", "raise"]
 
@@ -43,14 +45,13 @@ def validation_error(limit: Limit) -> str | None:
     """Return an error message if the limit is invalid, or None if it is valid."""
     to: Any = limit.to
     key: Any = limit.key
-    duration: Any = limit.duration
     if isinstance(to, bool) or not isinstance(to, int) or not 1 <= to <= MAX_LIMIT:
         return f"to must be an integer from 1 to {MAX_LIMIT:,}, got {to!r}"
     if key is not None and not callable(key):
         return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
-    if isinstance(duration, bool) or not isinstance(duration, (int, float, timedelta)):
-        return f"duration must be a number of seconds or a timedelta, got {duration!r}"
-    if not 0 < limit.seconds < 1e9:
+    if (seconds := as_seconds(limit.duration)) is None:
+        return f"duration must be a number of seconds or a timedelta, got {limit.duration!r}"
+    if not 0 < seconds < 1e9:
         return f"duration must be greater than 0 and less than 1,000,000,000 seconds, got {limit.duration!r}"
     if limit.on_conflict not in ON_CONFLICT:
         return f"on_conflict must be one of {', '.join(map(repr, ON_CONFLICT))}, got {limit.on_conflict!r}"

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final
 
+from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
 
 MAX_DURATION: Final = timedelta(days=366)
@@ -51,9 +52,9 @@ def validation_error(debounce: Debounce) -> str | None:
 
 
 def _duration_error(name: str, value: object) -> str | None:
-    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    seconds = as_seconds(value)
     longest = MAX_DURATION.total_seconds()
-    if isinstance(seconds, (int, float)) and not isinstance(seconds, bool) and 0 < seconds <= longest:
+    if seconds is not None and 0 < seconds <= longest:
         return None
     return (
         f"{name} must be a positive number of seconds or a timedelta, up to {MAX_DURATION.days} days, "

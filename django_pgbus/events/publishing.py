@@ -16,6 +16,7 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
+from django_pgbus.durations import as_seconds
 from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.topics import check_topic, lookups
@@ -243,8 +244,8 @@ def _headers(headers: Mapping[str, Any] | None, correlation_id: str | None) -> s
 def _checked_delay(value: object) -> timedelta | None:
     if value is None:
         return None
-    seconds = value.total_seconds() if isinstance(value, timedelta) else value
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < MAX_DELAY_SECONDS:
+    seconds = as_seconds(value)
+    if seconds is None or not 0 <= seconds < MAX_DELAY_SECONDS:
         raise ValueError(
             f"delay must be a number of seconds or a timedelta, at least 0 and under 1e9 seconds, got {short_repr(value)}."
         )

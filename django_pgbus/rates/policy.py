@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final
 
+from django_pgbus.durations import as_seconds
+
 MAX_TO: Final = 1_000_000
 MAX_BURST: Final = 10_000
 MIN_PER_SECONDS: Final = 0.001
@@ -66,15 +68,15 @@ class Rate:
 
 def validation_error(rate: Rate) -> str | None:
     """Return an error message if the rate limit is invalid, or None if it is valid."""
-    per: Any = rate.per
+    per = rate.per
     key: Any = rate.key
     counts: list[tuple[str, Any, int]] = [("to", rate.to, MAX_TO), ("burst", rate.burst, MAX_BURST)]
     for name, value, most in counts:
         if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= most:
             return f"{name} must be an integer from 1 to {most:,}, got {value!r}"
-    if isinstance(per, bool) or not isinstance(per, (int, float, timedelta)):
+    if (seconds := as_seconds(per)) is None:
         return f"per must be a number of seconds or a timedelta, got {per!r}"
-    if not MIN_PER_SECONDS <= (per.total_seconds() if isinstance(per, timedelta) else per) <= MAX_PER_SECONDS:
+    if not MIN_PER_SECONDS <= seconds <= MAX_PER_SECONDS:
         return f"per must be from 1 millisecond to 366 days, got {per!r}"
     if rate.burst > rate.to:
         return f"burst must not be greater than to ({rate.to}), got {rate.burst}"

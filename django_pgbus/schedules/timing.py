@@ -14,6 +14,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from cronsim import CronSim, CronSimError
 from django.conf import settings
 
+from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.reprs import short_repr
 
@@ -113,8 +114,8 @@ def _zone_name(timezone: object) -> str:
 
 
 def _interval(every: object) -> timedelta:
-    seconds = every.total_seconds() if isinstance(every, timedelta) else every
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+    seconds = as_seconds(every)
+    if seconds is None:
         raise InvalidSchedule(
             f"every must be a timedelta or a number of seconds, got {short_repr(every)}.", field="every"
         )

@@ -20,6 +20,7 @@ from typing import Any, Final
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError
 
+from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import InvalidPayloadType, InvalidStream, StreamDoesNotExist
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.reprs import short_repr
@@ -285,8 +286,8 @@ def check_stream_name(name: object) -> str:
 def _checked_retention(name: str, value: Any) -> Any:
     if value is None or value is UNSET:
         return value
-    seconds = value.total_seconds() if isinstance(value, timedelta) else value
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds < MAX_RETENTION_SECONDS:
+    seconds = as_seconds(value)
+    if seconds is None or not 0 <= seconds < MAX_RETENTION_SECONDS:
         raise InvalidStream(
             f"Stream {name!r}: retention must be a non-negative number of seconds, a timedelta, or None to keep "
             f"entries forever, got {short_repr(value)}."

@@ -12,6 +12,7 @@ from typing import Any, Final
 from django_pgbus.concurrency import policy as concurrency
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import EVENT_QUEUE, get_settings
+from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import GiveUp, InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.rates import policy as rates
@@ -103,8 +104,8 @@ def checked_timeout(value: object, name: str = "timeout") -> float | None:
     """Validate the duration option `name` and return it in seconds, or None for no limit."""
     if value is None:
         return None
-    seconds = value.total_seconds() if isinstance(value, timedelta) else value
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 < seconds < 1e9:
+    seconds = as_seconds(value)
+    if seconds is None or not 0 < seconds < 1e9:
         raise InvalidTask(f"{name} must be a positive number of seconds or a timedelta, got {short_repr(value)}.")
     return float(seconds)
 

@@ -19,6 +19,7 @@ from django.db import connections
 from django.db.transaction import TransactionManagementError
 
 from django_pgbus.conf import database
+from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, results
 from django_pgbus.tasks.backend import is_foreign
@@ -88,8 +89,8 @@ def _pauses(result_or_id: object, timeout: object) -> Iterator[float]:
 
 
 def _checked_timeout(timeout: object) -> float:
-    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+    seconds = as_seconds(timeout)
+    if seconds is None:
         raise TypeError(f"timeout must be a number of seconds or a timedelta, got {type(timeout).__name__}.")
     if not seconds >= 0:  # also true for NaN
         raise ValueError(f"timeout must be 0 or more seconds, got {short_repr(timeout)}.")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import random
-from datetime import timedelta
 from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
+from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import GiveUp
 from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.policy import Backoff
@@ -54,8 +54,8 @@ def default_delay(failures: int) -> float:
 
 
 def _seconds(returned: object) -> float:
-    seconds = returned.total_seconds() if isinstance(returned, timedelta) else returned
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+    seconds = as_seconds(returned)
+    if seconds is None:
         raise TypeError(f"backoff must return seconds, a timedelta or None, got {type(returned).__name__}.")
     if not 0 <= seconds <= _MAX_DELAY_SECONDS:
         raise ValueError(f"backoff must return between 0 and {_MAX_DELAY_SECONDS:.0f} seconds, got {seconds!r}.")
