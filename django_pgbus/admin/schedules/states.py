@@ -5,8 +5,10 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any, Final
 
-from django.db.models import Case, Count, Q, QuerySet, Value, When
+from django.db.models import Case, CharField, Count, Q, QuerySet, Value, When
+from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
+from django.db.models.lookups import Exact
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -16,18 +18,17 @@ from django.utils.translation import pgettext_lazy
 
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.conf import database
+from django_pgbus.schedules import stats_sql
 from django_pgbus.schedules.models import Schedule
 
 LATE_AFTER: Final = timedelta(minutes=1)
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
 
-# The SQL expression for a schedule's state. The first condition that matches decides. Now() is the database's clock.
+_STORED_STATE: Final = RawSQL(stats_sql.STATE, (), output_field=CharField())  # noqa: S611
+# The admin shows an active schedule as "late" if it is overdue. Now() is the database's clock.
 STATE: Final = Case(
-    When(removed_at__isnull=False, then=Value("removed")),
-    When(paused_at__isnull=False, then=Value("paused")),
-    When(~Q(error=""), then=Value("failing")),
-    When(next_slot__lt=Now() - LATE_AFTER, then=Value("late")),
-    default=Value("active"),
+    When(Exact(_STORED_STATE, "active"), next_slot__lt=Now() - LATE_AFTER, then=Value("late")),
+    default=_STORED_STATE,
 )
 # The label of each state, and the CSS class that colours it.
 STATES: Final = {
