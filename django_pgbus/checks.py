@@ -31,6 +31,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W012  a recurring task uses another backend
     W013  workers cannot import a recurring task
     W014  SCHEDULABLE_TASKS lists an unknown task
+    W015  tasks that share a rate key have different limits
     I001  pgbus overrides the `runworker` command of Channels
 """
 
@@ -134,10 +135,11 @@ def _handlers() -> Iterator[CheckMessage]:
 def _declared_tasks() -> Iterator[CheckMessage]:
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
         from django_pgbus.schedules.checks import check_recurring, check_schedulable_tasks
-        from django_pgbus.tasks.checks import check_limits, check_transactional
+        from django_pgbus.tasks.checks import check_limits, check_rates, check_transactional
 
         yield from check_transactional()
         yield from check_limits()
+        yield from check_rates()
         yield from check_recurring()
         yield from check_schedulable_tasks()
 

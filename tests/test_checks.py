@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import inspect
 import re
+from datetime import timedelta
+from importlib import import_module
 from importlib.util import find_spec as real_find_spec
 from types import SimpleNamespace
 
@@ -14,7 +16,7 @@ from django.conf import settings as django_settings
 from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
-from django_pgbus import Limit, checks
+from django_pgbus import Limit, Rate, checks, limits_rate, task
 from django_pgbus.schedules import checks as schedule_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks.compat import task_backends
@@ -25,6 +27,7 @@ def no_declared_tasks(monkeypatch):
     """What other tests have declared does not count here."""
     monkeypatch.setattr(task_checks, "transactional_paths", set())
     monkeypatch.setattr(task_checks, "limits", {})
+    monkeypatch.setattr(task_checks, "rates", {})
 
 
 def found(**kwargs) -> dict[str, str]:
@@ -225,6 +228,12 @@ def test_ordinary_tasks_and_models_elsewhere(settings):
 GATEWAY = "gateway"
 
 
+def _pay(order_id): ...
+
+
+def _refund(order_id): ...
+
+
 def _gateway(order_id, *, region):
     """Say which; one line of text is no reason to think that it depends on anything."""
     return "gateway"
@@ -281,6 +290,36 @@ def test_tasks_that_are_all_refused_may_share_a_key(monkeypatch):
     both = [Limit(to=1, key=lambda order_id: "gateway", on_conflict=policy) for policy in ("discard", "raise")]
     monkeypatch.setattr(task_checks, "limits", dict(zip(("shop.tasks.a", "shop.tasks.b"), both, strict=True)))
     assert found() == {}
+
+
+@pytest.mark.parametrize(
+    ("other", "warns"),
+    [
+        ({"to": 11}, True),
+        ({"per": 61}, True),
+        ({"burst": 2}, True),
+        ({}, False),
+        ({"per": timedelta(minutes=1)}, False),
+        ({"to": 11, "key": lambda order_id: "other"}, False),
+        ({"to": 11, "key": None}, False),
+        ({"to": 11, "key": _by_order}, False),
+    ],
+)
+def test_tasks_that_share_a_rate_key_need_the_same_limit(other, warns):
+    options = {"to": 10, "per": 60, "key": _gateway}
+    task_checks.rates.update({"shop.tasks.pay": Rate(**options), "shop.tasks.refund": Rate(**options | other)})
+    messages = found()
+    assert list(messages) == (["pgbus.W015"] if warns else [])
+    if warns:
+        assert all(name in messages["pgbus.W015"] for name in ("'gateway'", "shop.tasks.pay", "shop.tasks.refund"))
+
+
+def test_declared_rate_limits_are_checked(monkeypatch):
+    monkeypatch.setattr(import_module("django_pgbus.tasks.task"), "rates", task_checks.rates)
+    task(limits_rate(to=1, per=1, key=lambda order_id: "gateway")(_pay))
+    assert found() == {}
+    limits_rate(to=2, per=1, key=lambda order_id: "gateway")(task(_refund))
+    assert list(found()) == ["pgbus.W015"]
 
 
 # --- the server ---------------------------------------------------------------------------------------

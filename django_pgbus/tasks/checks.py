@@ -20,8 +20,9 @@ from django.db import router
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.rates.policy import Rate
 from django_pgbus.tasks.policy import checked_queue
-from django_pgbus.tasks.task import limits, transactional_paths
+from django_pgbus.tasks.task import limits, rates, transactional_paths
 
 # Opcodes that read variables, import or define functions. A key function without them always returns the same key. They
 # are matched as substrings, since new Python versions add variants.
@@ -106,8 +107,25 @@ def check_limits() -> Iterator[CheckMessage]:
             )
 
 
-def _constant_key(path: str, limit: Limit) -> str | None:
-    """Return the task's concurrency key if it is the same for all arguments, otherwise None."""
+def check_rates() -> Iterator[CheckMessage]:
+    """Yield a warning for each rate key that tasks share with different limits. Only constant keys can be checked."""
+    by_key: dict[str, dict[tuple[int, float, int], str]] = {}  # the first task that declares each limit
+    for path, rate in sorted(rates.items()):
+        if (key := _constant_key(path, rate)) is not None:
+            by_key.setdefault(key, {}).setdefault((rate.to, rate.seconds, rate.burst), path)
+    for key, paths in by_key.items():
+        if len(paths) > 1:
+            declared = [f"{path} (to={to}, per={per:.10g}, burst={burst})" for (to, per, burst), path in paths.items()]
+            yield Warning(
+                f"The rate key {key!r} is shared by tasks with different limits: {_first_few(declared)}. Each job "
+                "applies the limit of its own task, so together they can exceed the lowest limit.",
+                hint="Give these tasks the same to, per and burst, or different keys.",
+                id="pgbus.W015",
+            )
+
+
+def _constant_key(path: str, limit: Limit | Rate) -> str | None:
+    """Return the key of the task's limit if it is the same for all arguments, otherwise None."""
     if limit.key is None:
         return path
     if not isinstance(limit.key, FunctionType) or limit.key.__code__.co_flags & GENERATOR_OR_ASYNC_FLAGS:

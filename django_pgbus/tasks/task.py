@@ -61,6 +61,8 @@ R = TypeVar("R")
 transactional_paths: set[str] = set()
 # The concurrency limit of each task, by path. A system check looks for shared keys with conflicting options.
 limits: dict[str, Limit] = {}
+# The rate limit of each task, by path. A system check looks for shared keys with different rates.
+rates: dict[str, Rate] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,6 +120,8 @@ class PgbusTask(AnyTask):
             secret_keys.declaring_tasks.add(self.module_path)
         if self.limit is not None:
             limits[self.module_path] = self.limit
+        if self.rate is not None:
+            rates[self.module_path] = self.rate
 
     def using(
         self,
