@@ -8,6 +8,7 @@ import pytest
 from django.db.models import F
 from django.urls import reverse
 
+from django_pgbus import cancel
 from django_pgbus.admin.jobs.labels import JOB_EXPIRED
 from django_pgbus.models import Message
 from django_pgbus.testing import run_enqueued
@@ -36,3 +37,20 @@ def test_an_expired_job_says_so(admin_client):
     Message.objects.update(enqueued_at=F("enqueued_at") - timedelta(seconds=61))
     run_enqueued()
     assert all(str(JOB_EXPIRED) in page.text for page in pages(admin_client, "archived", result.id))
+
+
+def test_the_filter_and_the_timeline_tell_cancelled_from_expired(admin_client):
+    jobs = {"expired": plain.using(expires=60).enqueue(), "cancelled": plain.enqueue(), "succeeded": plain.enqueue()}
+    Message.objects.update(enqueued_at=F("enqueued_at") - timedelta(seconds=61))
+    cancel(jobs["cancelled"])
+    run_enqueued()
+
+    def listed(outcome):
+        page = admin_client.get(reverse("admin:pgbus_archived_changelist"), {"outcome": outcome})
+        return {str(job.id) for job in page.context["cl"].result_list}
+
+    for outcome, result in jobs.items():
+        assert listed(outcome) == {result.id}
+        page = admin_client.get(reverse("admin:pgbus_archived_change", args=[result.id]))
+        assert page.context["pgbus_timeline"][-1]["text"] == outcome
+    assert listed("discarded") == {jobs["expired"].id, jobs["cancelled"].id}

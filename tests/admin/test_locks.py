@@ -165,7 +165,7 @@ def test_whoever_keeps_others_from_being_let_in_is_named(admin_client: Client) -
 def test_without_any_key_the_page_says_so(admin_client: Client) -> None:
     text = admin_client.get(reverse(PAGE)).content.decode()
     assert "No uniqueness key is held." in text
-    assert "No concurrency slot is held and no job is parked." in text
+    assert "No concurrency slot is held and no job is waiting for one." in text
 
 
 @pytest.mark.extended

@@ -6,6 +6,7 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import limits_rate, task
+from django_pgbus.admin.common.formatting import period
 from django_pgbus.concurrency import stats
 from tests.constrained import claim_and_pick_up, enqueue
 
@@ -44,3 +45,19 @@ def test_a_secret_in_a_key_stays_masked(admin_client):
         content = admin_client.get(url).content.decode()
         assert "account-" in content
         assert token not in content
+
+
+@pytest.mark.parametrize(
+    ("seconds", "shown"),
+    [
+        (0.5, "500 ms"),
+        (1.0, "1 s"),
+        (1.5, "1.5 s"),
+        (60.0, "1 min"),
+        (5400.0, "90 min"),
+        (3600.0, "1 h"),
+        (86400.0, "1 d"),
+    ],
+)
+def test_a_period_is_shown_in_one_unit(seconds, shown):
+    assert period(seconds).split() == shown.split()

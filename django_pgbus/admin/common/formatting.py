@@ -80,6 +80,19 @@ def age(seconds: float) -> str:
     return _non_breaking(_age(max(0.0, seconds)))
 
 
+def period(seconds: float) -> str:
+    """Format a declared duration like `age()`, but a whole number of days, hours, minutes or seconds in one unit."""
+    for unit, text in (
+        (DAY, gettext("%(days)d d") % {"days": seconds // DAY}),
+        (HOUR, gettext("%(hours)d h") % {"hours": seconds // HOUR}),
+        (MINUTE, gettext("%(minutes)d min") % {"minutes": seconds // MINUTE}),
+        (1, gettext("%(seconds)s s") % {"seconds": int(seconds)}),
+    ):
+        if seconds % unit == 0:
+            return _non_breaking(text)
+    return age(seconds)
+
+
 def _age(seconds: float) -> str:
     if seconds < 1:
         return gettext("%(milliseconds)d ms") % {"milliseconds": round(seconds * 1000)}

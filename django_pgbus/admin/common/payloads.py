@@ -20,7 +20,7 @@ from django.utils.safestring import SafeString
 from django.utils.timezone import is_aware, localtime, make_aware
 from django.utils.translation import gettext
 
-from django_pgbus.admin.common.formatting import age, number, printable
+from django_pgbus.admin.common.formatting import age, number, period, printable
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.rates.policy import Rate
 from django_pgbus.tasks import constraints
@@ -93,7 +93,7 @@ def rate_limited_to(stored: str | None) -> SafeString | str:
 
 def rate_in_words(rate: Rate) -> str:
     """Return a rate limit as text, such as "100 per 1 min"."""
-    values = {"number": number(rate.to), "period": age(rate.seconds), "burst": number(rate.burst)}
+    values = {"number": number(rate.to), "period": period(rate.seconds), "burst": number(rate.burst)}
     if rate.burst > 1:
         return gettext("%(number)s per %(period)s, in bursts of up to %(burst)s") % values
     return gettext("%(number)s per %(period)s") % values

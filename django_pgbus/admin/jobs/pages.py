@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
@@ -10,12 +11,19 @@ from django.db.models import Func, QuerySet, TextField
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
+from django.utils.text import capfirst
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
 from django_pgbus.admin.common.filters import EventFilter, EventsFilter
-from django_pgbus.admin.common.lists import QueueFilter, RunningFilter, UnindexedQueueFilter, field_filter
+from django_pgbus.admin.common.lists import (
+    FieldChoiceFilter,
+    QueueFilter,
+    RunningFilter,
+    UnindexedQueueFilter,
+    field_filter,
+)
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
@@ -24,6 +32,7 @@ from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
+from django_pgbus.tasks.outcomes import EXPIRED
 from django_pgbus.tasks.stats import discard_reason
 
 DUE_FIRST_NOTICE: Final = _("Only the jobs that are due first in each queue were searched.")
@@ -170,6 +179,26 @@ class DelayedAdmin(BaseJobAdmin):
         return f"{formatting.timestamp(obj.due_at)} ({template % {'age': formatting.age(abs(left))}})"
 
 
+class OutcomeFilter(FieldChoiceFilter):
+    """Filter finished jobs by outcome. Cancelled and expired jobs are two kinds of discarded jobs."""
+
+    title = _("outcome")
+    parameter_name = "outcome"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> Iterator[tuple[str, Any]]:
+        """Return the stored outcomes, and the two that the list derives from a job's note."""
+        yield from super().lookups(request, model_admin)
+        yield "cancelled", capfirst(gettext("cancelled"))
+        yield "expired", capfirst(gettext("expired"))
+
+    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
+        """Return the jobs with this outcome. The notes are those that `discard_reason()` reads."""
+        notes = {"cancelled": "", "expired": EXPIRED}
+        if value in notes:
+            return queryset.filter(outcome=Archived.Outcome.DISCARDED, note=notes[value])
+        return super().chosen(queryset, value)
+
+
 class ArchivedAdmin(BaseJobAdmin):
     """The admin page for finished jobs: succeeded, skipped or discarded."""
 
@@ -177,7 +206,7 @@ class ArchivedAdmin(BaseJobAdmin):
     may_hold_locks = False
     reach = "finished_at"
     list_display = ("job", "task_path", "queue", "state", "ran_for", "attempts", "finished")
-    list_filter = (field_filter("outcome", _("outcome")), EventsFilter, EventFilter, BatchFilter, UnindexedQueueFilter)
+    list_filter = (OutcomeFilter, EventsFilter, EventFilter, BatchFilter, UnindexedQueueFilter)
     ordering = ("-finished_at",)
     sortable_by = ("job", "finished")
     fieldsets = (

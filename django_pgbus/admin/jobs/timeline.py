@@ -139,8 +139,10 @@ def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
     skipped = job.outcome == Archived.Outcome.SKIPPED
     note = str(event_payloads.why_skipped(job.note)) if skipped else job_labels.note(job.note)
-    kind = "waiting" if job.outcome == Archived.Outcome.DISCARDED else "ready"
-    yield TimelineStep(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind=kind)
+    if job.outcome == Archived.Outcome.DISCARDED:
+        yield TimelineStep(at=job.finished_at, text=job_labels.discarded(job.note).state, detail=note, kind="waiting")
+    else:
+        yield TimelineStep(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind="ready")
 
 
 def _run(job: Any) -> Iterator[TimelineStep]:
