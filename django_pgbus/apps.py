@@ -74,7 +74,7 @@ def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> N
 
 
 def _forget_registered_levels(**kwargs: Any) -> None:
-    """Forget which (queue, priority) pairs this process has registered, because `flush` empties their table."""
+    """Clear this process's cache of the `pgbus_levels` table, because `manage.py flush` has emptied the table."""
     from django_pgbus.queues import wake
 
     wake.clear_level_cache()

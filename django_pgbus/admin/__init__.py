@@ -22,7 +22,7 @@ a log entry. To add an action:
   examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 
 Declare the action's permission in `Meta.permissions` of the model that it acts on, and add a migration. Permissions for
-jobs are on `Message` and `DeadLetter` in `django_pgbus/queues/models.py`. Then name it, as "pgbus.<codename>", in the
+jobs are on `Message` and `DeadLetter` in `django_pgbus/queues/models.py`. Finally, put "pgbus.<codename>" in the
 action's `permission` (on jobs) or `permissions` (on other objects).
 """
 

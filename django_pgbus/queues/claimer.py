@@ -28,9 +28,9 @@ from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 
-# After a job is claimed, later claims keep scanning from before its queue position for this long. A short transaction
-# may still commit a job at a lower position, and send no NOTIFY because producers rate-limit notifications. The delay
-# lets the next claims find that job.
+# A worker normally looks for jobs only above the last position that it claimed. It waits this long before it moves that
+# starting point forward, because a short transaction may still commit a job at a lower position without a NOTIFY
+# (producers rate-limit them).
 FLOOR_DELAY_SECONDS: Final = 0.050
 # A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
 # most this many rows per queue and priority. The value must match the LIMIT in sql.POLL.

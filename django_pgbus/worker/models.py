@@ -39,7 +39,7 @@ class Worker(models.Model):
 
 
 class Election(models.Model):
-    """Leader election: which process has a role (`office`) that only one may have, and when its lease expires."""
+    """The elected leader for a duty that only one process may perform. The `office` field names the duty."""
 
     office = models.CharField(max_length=50, primary_key=True)
     worker = models.UUIDField()

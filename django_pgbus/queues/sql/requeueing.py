@@ -129,8 +129,8 @@ REQUEUE_EXPIRED = Statement(
     locks=("messages",),
 )
 
-# Archives jobs as discarded, instead of requeueing them, if they have a discard request and their claim ended without an
-# outcome. A locked row is skipped. A later poll finds that job when its lease has expired.
+# Archives cancelled jobs as discarded when their worker has stopped or crashed, instead of requeueing them. A job whose
+# row is locked is skipped, and a later poll finds it once its lease has expired.
 DISCARD_MARKED = Statement(
     sql="""
     WITH mine AS (

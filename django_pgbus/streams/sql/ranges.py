@@ -29,8 +29,9 @@ FIND_LEASE = Statement(
     SELECT id, low, high, reclaims FROM pgbus_stream_leases WHERE token = %(token)s::uuid
     """
 )
-# Leases a range of entries again after the connection broke while the worker was committing it. If the row is locked,
-# that commit is still in progress, so the row is skipped. If the commit then fails, the lease expires.
+# Lets a worker take back its range of entries after its connection broke while it was committing the handler's work. A
+# locked lease row means that the commit is still in progress, so that row is skipped. If the commit then fails, the lease
+# expires.
 RESUME_RANGE = Statement(
     sql="""
     WITH mine AS MATERIALIZED (
