@@ -3,7 +3,8 @@ Run stream handlers synchronously in tests.
 
 A worker claims each range of entries in a new transaction. At a gap in the positions it waits, because another transaction
 may still commit that entry. In a TestCase, the entries exist only inside the test's transaction. So there, and only there,
-claims run inside that transaction and skip gaps without waiting. In a TransactionTestCase, claims work as they do in a worker.
+claims run inside that transaction and skip gaps without waiting. In a TransactionTestCase, claims work as they do in a
+worker.
 """
 
 from __future__ import annotations
