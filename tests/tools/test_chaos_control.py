@@ -104,6 +104,7 @@ def test_no_run_starts_after_the_deadline(deadline, lag, faults, wrong):
     ("deadline", "outcome", "attempts", "wrong"),
     [
         (3.9, None, 0, set()),
+        (4.05, None, 0, set()),
         (4.1, None, 0, {"expired-early"}),
         (4.1, "failed", 1, set()),
         (4.1, "snoozed", 0, set()),

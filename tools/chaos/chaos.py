@@ -180,6 +180,7 @@ class Chaos:
                 seen, moved = now, time.monotonic()
             if time.monotonic() > min(moved + self.plan.patience, start + self.plan.longest):
                 break
+            self._note_starvation()
             self.faults.revive()
             time.sleep(0.1)
         return left

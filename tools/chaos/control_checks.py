@@ -31,6 +31,8 @@ AT_MOST: Final = timedelta(seconds=2)
 RETRY_DELAY: Final = timedelta(seconds=0.2)  # also of a snooze
 # The time allowed from the worker's last check of a token or deadline to the task's first line, on a busy machine.
 CALL_LAG: Final = timedelta(seconds=0.25)
+# A worker counts the time since it sent its claim, so it overestimates a job's age by the claim's way to the database.
+CLAIM_LAG: Final = timedelta(seconds=0.08)
 
 
 def cancel_ignored(records: Records) -> Iterator[str]:
@@ -109,7 +111,7 @@ def expired_early(records: Records) -> Iterator[str]:
             run = ran.get((id, move.delivery))
             if run is not None and run.outcome not in {"failed", "snoozed"}:
                 yield f"#{id} expired at {move.at}, although its run had started and neither failed nor snoozed"
-            elif move.at + (RETRY_DELAY if run else timedelta()) < deadline.earliest:
+            elif move.at + CLAIM_LAG + (RETRY_DELAY if run else timedelta()) < deadline.earliest:
                 yield f"#{id} had the deadline {deadline.earliest}, but expired at {move.at}"
 
 

@@ -14,8 +14,10 @@ import psycopg
 from tests.processes.harness import memory
 from tools.storm.batches import UNBALANCED
 
+# A young transaction is not counted: a worker's sweep is idle in its transaction between any two of its statements.
 SESSIONS: Final = """
-    SELECT application_name, count(*), count(*) FILTER (WHERE state LIKE 'idle in transaction%%')
+    SELECT application_name, count(*),
+           count(*) FILTER (WHERE state LIKE 'idle in transaction%%' AND xact_start < now() - interval '2 seconds')
     FROM pg_stat_activity
     WHERE datname = current_database() AND backend_type = 'client backend'
     GROUP BY application_name
