@@ -105,6 +105,19 @@ def until(true: Callable[[], Any]) -> None:
         time.sleep(0.005)
 
 
+def exceed_statement_timeout(at_most_ms: int) -> None:
+    """
+    Run a statement that times out, provided that a `statement_timeout` of at most `at_most_ms` is in force.
+
+    The timeout is shortened for this statement only. A short timeout for the whole test would also cancel ordinary
+    statements on a busy machine.
+    """
+    ((in_force,),) = _execute("SELECT setting::int FROM pg_settings WHERE name = 'statement_timeout'")
+    assert 0 < in_force <= at_most_ms, f"Expected a statement_timeout of 1 to {at_most_ms} ms, got {in_force}."
+    _execute("SET LOCAL statement_timeout = 10")
+    _execute("SELECT pg_sleep(10)")
+
+
 @contextmanager
 def sessions(number: int = 1) -> Iterator[Any]:
     """Yield one session, or a tuple of them."""

@@ -21,6 +21,7 @@ from django_pgbus.tasks import stats
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.test_bounds import seed
+from tests.sessions import exceed_statement_timeout
 
 pytestmark = pytest.mark.django_db
 
@@ -239,11 +240,9 @@ def test_a_part_that_takes_too_long_says_so_and_the_rest_is_shown(
 
     def slow(some: Any, *args: Any) -> Any:
         if "dead" in some:
-            with connection.cursor() as cursor:
-                cursor.execute("SELECT pg_sleep(10)")
+            exceed_statement_timeout(limits.STATEMENT_TIMEOUT_MS)
         return newest(some, *args)
 
-    monkeypatch.setattr(limits, "STATEMENT_TIMEOUT_MS", 50)
     monkeypatch.setattr(stats, "newest", slow)
     shown = found(admin_client)
     assert places.dead.pk not in shown
@@ -255,10 +254,8 @@ def test_numbers_that_take_too_long_are_left_out(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def slow() -> None:
-        with connection.cursor() as cursor:
-            cursor.execute("SELECT pg_sleep(10)")
+        exceed_statement_timeout(job_tabs.QUICK_TIMEOUT_MS)
 
-    monkeypatch.setattr(job_tabs, "QUICK_TIMEOUT_MS", 50)
     monkeypatch.setattr(stats, "counts", slow)
     assert {tab["number"] for tab in page(admin_client).context["tabs"]} == {""}
 

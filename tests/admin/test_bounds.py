@@ -12,10 +12,11 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin.common import limits, sections
+from django_pgbus.admin.common import limits
 from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, Delayed, Message, StreamLog
 from tests.admin import rows
 from tests.admin.stream_rows import a_group, a_stream
+from tests.sessions import exceed_statement_timeout
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
@@ -178,13 +179,10 @@ def test_nothing_counts_without_an_end(admin_client: Client) -> None:
 
 
 def slow(*args: Any, **kwargs: Any) -> Any:
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_sleep(10)")
+    exceed_statement_timeout(limits.STATEMENT_TIMEOUT_MS)
 
 
 def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "STATEMENT_TIMEOUT_MS", 50)
-    monkeypatch.setattr(sections, "STATEMENT_TIMEOUT_MS", 1_000)
     monkeypatch.setattr("django_pgbus.queues.stats.names", slow)
     monkeypatch.setattr("django_pgbus.queues.stats.queues", slow)
     for name, query in (("message", {"o": "-1"}), ("queuestate", {})):

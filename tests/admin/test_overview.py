@@ -26,7 +26,7 @@ from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.stream_rows import a_dead, a_group, a_stream
 from tests.admin.test_markup import EVIL, harmless
-from tests.sessions import sessions
+from tests.sessions import exceed_statement_timeout, sessions
 
 pytestmark = pytest.mark.django_db
 
@@ -370,8 +370,7 @@ def failing() -> Any:
 
 
 def slow() -> Any:
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_sleep(20)")
+    exceed_statement_timeout(sections.STATEMENT_TIMEOUT_MS)
 
 
 @pytest.mark.parametrize("part", overview_page.PARTS)
@@ -403,7 +402,6 @@ def test_a_part_that_fails_leaves_the_others_alone(
 def test_a_part_that_takes_too_long_says_so(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sections, "STATEMENT_TIMEOUT_MS", 1_000)
     monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=slow))
     response = shown(admin_client)
     assert response.context["unread"] == ["parked jobs (took too long)"]

@@ -14,6 +14,7 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
+from django_pgbus.admin.common import limits
 from django_pgbus.admin.streams import entry_actions
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.diagnostics.job_status import StatusKind, read_snapshot
@@ -38,7 +39,7 @@ from tests.admin.stream_rows import (
 )
 from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
-from tests.sessions import sessions
+from tests.sessions import exceed_statement_timeout, sessions
 from tests.settings import server_is_shared
 from tests.streams.following import wait_for_other_transactions
 
@@ -818,13 +819,11 @@ def test_a_list_of_streams_asks_as_often_for_many() -> None:
 
 
 def slow(*args: Any, **kwargs: Any) -> Any:
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_sleep(10)")
+    exceed_statement_timeout(limits.STATEMENT_TIMEOUT_MS)
 
 
 def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=2)
-    monkeypatch.setattr("django_pgbus.admin.common.limits.STATEMENT_TIMEOUT_MS", 50)
     monkeypatch.setattr("django_pgbus.streams.stats.partitions", slow)
     monkeypatch.setattr("django_pgbus.streams.stats.overview", slow)
     for path in (address(stream), reverse("admin:pgbus_streamlog_changelist")):

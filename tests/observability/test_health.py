@@ -123,8 +123,8 @@ def test_a_standby_is_a_failure(monitor: Client, monkeypatch: pytest.MonkeyPatch
 
 @IN_TRANSACTIONS
 def test_a_database_that_hangs_is_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "STATEMENT_TIMEOUT_MS", 50)
-    with sessions() as other:
+    with sessions() as other, monkeypatch.context() as patch:
+        patch.setattr(health, "STATEMENT_TIMEOUT_MS", 50)
         other.open()
         other.sql("LOCK TABLE pgbus_workers IN ACCESS EXCLUSIVE MODE")
         assert told(Client()) == (503, {"ok": False})

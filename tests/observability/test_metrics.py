@@ -28,7 +28,7 @@ from tests.docs.pages import text_of
 from tests.insights.rows import a_row
 from tests.line import COMMITTED
 from tests.observability.reading import Scraped
-from tests.sessions import sessions
+from tests.sessions import exceed_statement_timeout, sessions
 
 COUNTERS = ("pgbus_runs_total", "pgbus_events_skipped_total")
 NAMES = [section.name for section in SECTIONS]
@@ -397,7 +397,7 @@ def raises(readings: Readings) -> None:
 
 def hangs(readings: Readings) -> None:
     readings.set(next(iter(readings._samples)), 1, "a")
-    Statement(sql="SELECT pg_sleep(60)").rows()
+    exceed_statement_timeout(snapshot.STATEMENT_TIMEOUT_MS)
 
 
 def asks_wrongly(readings: Readings) -> None:
@@ -413,8 +413,6 @@ def test_a_section_that_fails_leaves_out_its_own(
     name: str, fault: Any, transactional: bool, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     whole = Scraped()
-    if fault is hangs:  # the timeout applies to the other sections too, so it must allow for a busy machine
-        monkeypatch.setattr(snapshot, "STATEMENT_TIMEOUT_MS", 400)
     broken(monkeypatch, name, fault)
     found = Scraped()
     assert found.up() == {**dict.fromkeys(NAMES, 1), name: 0}
@@ -422,6 +420,7 @@ def test_a_section_that_fails_leaves_out_its_own(
     assert whole.families.keys() - found.families.keys() == own
     assert [record.levelno for record in caplog.records] == [logging.WARNING]
     assert name in caplog.text
+    assert ("OperationalError" in caplog.text) is (fault is hangs)
 
 
 @pytest.mark.django_db
