@@ -7,7 +7,6 @@ import contextlib
 import contextvars
 import json
 import threading
-import time
 from datetime import timedelta
 from unittest import mock
 
@@ -319,11 +318,11 @@ def test_in_the_transaction_that_opened_it_it_is_opened_again():
 
 def test_a_second_try_after_the_end_of_an_asynchronous_block_was_cancelled_finds_the_first():
     batch = Batch(**CALLBACKS)
-    storing, stored = threading.Event(), threading.Event()
+    storing, cancelled, stored = threading.Event(), threading.Event(), threading.Event()
 
     def slowly(self):
         storing.set()
-        time.sleep(0.2)
+        assert cancelled.wait(20)
         commit(self)
         stored.set()
 
@@ -336,6 +335,8 @@ def test_a_second_try_after_the_end_of_an_asynchronous_block_was_cancelled_finds
         while not storing.is_set():  # noqa: ASYNC110  (set by a thread)
             await asyncio.sleep(0.01)
         running.cancel()
+        await asyncio.wait([running], timeout=0.05)  # Let the block see the cancellation before the commit goes on.
+        cancelled.set()
         with pytest.raises(asyncio.CancelledError):
             await running
 

@@ -7,7 +7,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.debouncing.tasks import let_pass, limited, quick, reindex
 from tests.line import COMMITTED, make_due, state
-from tests.running import a_worker, run_burst
+from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -91,5 +91,5 @@ def test_a_worker_runs_the_job_and_leaves_no_key():
 def test_a_worker_gets_a_slot_for_a_limited_job():
     result = limited.enqueue("a", 1)
     make_due(int(result.id))
-    run_burst()
-    assert state(int(result.id)) == "succeeded"
+    with a_worker():
+        until(lambda: state(int(result.id)) == "succeeded")

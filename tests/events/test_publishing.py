@@ -6,6 +6,7 @@ import inspect
 import json
 import uuid
 from datetime import timedelta
+from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
@@ -504,11 +505,12 @@ def test_nobody_is_woken_for_what_was_rolled_back_or_is_for_nobody(notes):
 
 
 @COMMITTED
-def test_workers_are_told_when_a_delayed_event_is_due_soon(notes):
+def test_workers_are_told_when_a_delayed_event_is_due_soon(notes, monkeypatch):
+    monkeypatch.setattr(wake, "time", SimpleNamespace(monotonic=lambda: 1000.0))
     many_handlers(3, "orders")
     publish("orders", delay=0.25)
     publish("orders", delay=3600)
-    assert notes == [["due", "@events", pytest.approx(0.25, abs=0.2)]]
+    assert notes == [["due", "@events", pytest.approx(0.25)]]
     assert LevelRow.objects.get().queue == "@events"
 
 

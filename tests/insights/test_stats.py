@@ -97,7 +97,9 @@ def test_points_lie_side_by_side_and_end_now_and_add_up_to_the_whole(window):
         overall(window).dead,
     )
     assert sum(p.dead for p in points) >= 11
-    assert points[-1].dead == 1
+    # The next step may have begun since the newest row was written.
+    ((newest,),) = execute("SELECT max(bucket) FROM pgbus_run_counts")
+    assert [p.dead for p in points[-2:] if p.at <= newest < p.at + step] == [1]
     assert {p.run_p95 is None for p in points if p.dead} == {False}
 
 

@@ -201,8 +201,9 @@ def test_a_look_never_shows_a_marked_one_as_free():
 
 
 def test_an_async_run_that_is_discarded_is_cancelled_and_settled():
+    jobs.reached["awaits"].clear()
     result = jobs.awaits.enqueue(60)
-    with a_worker(beat=0.1, lease=2.0):
+    with a_worker(beat=0.1):
         assert jobs.reached["awaits"].wait(TIMEOUT_SECONDS)
         lifecycle.discard([int(result.id)])
         until(lambda: state(int(result.id)) == "discarded")

@@ -371,8 +371,10 @@ def test_the_only_copy_of_an_event_is_never_skipped_for_its_own_claim():
     holder = picked_up(event)
     lifecycle.hand_back([(holder.id, holder.delivery)], even_running=True)
     again = redelivered(holder)
+    began = time.monotonic()
     with told(signals.event_waits) as said:
         picked = pick_up(again)
+    took = time.monotonic() - began  # The delay is read by one statement and applied by a later one.
     assert copies(event) == [holder.id], "it was the only one"
     assert picked.waiting == picked.gone == [again]
     row = Delayed.objects.get(id=holder.id)
@@ -381,7 +383,7 @@ def test_the_only_copy_of_an_event_is_never_skipped_for_its_own_claim():
         "SELECT extract(epoch FROM delayed.due_at - claim.leased_until) FROM pgbus_delayed AS delayed"
         " JOIN pgbus_processed_events AS claim ON claim.message_id = delayed.id"
     )
-    assert 0 <= margin < 1
+    assert 0 <= margin < 1 + took
     assert [one["delivery"] for one in said] == [again]
     comes_to_one_run(event)
 

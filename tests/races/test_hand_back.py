@@ -158,7 +158,7 @@ def test_an_async_run_that_is_fenced_out_is_cancelled_and_runs_again(take_away, 
     jobs.reached["awaits"].clear()
     jobs.reached["cancelled"].clear()
     id = int(jobs.awaits.enqueue(60).id)
-    with a_worker(beat=0.1, lease=2.0):
+    with a_worker(beat=0.1):
         assert jobs.reached["awaits"].wait(TIMEOUT_SECONDS)
         jobs.reached["awaits"].clear()
         assert take_away([id]) == [id]

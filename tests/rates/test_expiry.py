@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
-from django_pgbus.models import Archived, RateLimit
+from django_pgbus.models import Archived, BlockedExecution, RateLimit
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.sweeps import PromotionSweep
 from django_pgbus.testing import run_enqueued
 from tests.constrained import claim_and_pick_up, enqueue, keys, parked, slots
 from tests.line import state
 from tests.rates.test_rates import hourly, let_pass, start_all
-from tests.sessions import execute, until
+from tests.sessions import execute
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -72,7 +72,9 @@ def test_a_job_that_a_worker_parked_ends_at_its_deadline():
     start_all()
     late = enqueue(hourly.using(expires=60), after=60)
     lifecycle.run_now([late])
-    execute("UPDATE pgbus_messages SET enqueued_at = clock_timestamp() - interval '119 seconds'")
     assert len(claim_and_pick_up().parked) == 1
-    until(PromotionSweep().sweep)
-    assert state(late) == "ready"
+    job = BlockedExecution.objects.get()
+    assert job.deadline - job.enqueued_at.timestamp() == pytest.approx(120, abs=0.001)
+    assert (PromotionSweep().sweep(), state(late)) == (0, "parked")
+    execute("UPDATE pgbus_blocked_executions SET deadline = deadline - 121")
+    assert (PromotionSweep().sweep(), state(late)) == (1, "ready")

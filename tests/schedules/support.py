@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import current_slot, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.models import Message, Schedule
-from django_pgbus.schedules import registry, store
+from django_pgbus.schedules import firing, registry, store
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.skips import read_skips
 
@@ -47,6 +47,8 @@ def clock(monkeypatch):
     """Replace the clock from which new timings count. It starts at 00:30."""
     clock = Clock()
     monkeypatch.setattr(store, "database_now", lambda: clock.now)
+    # Tests expect one call to fire all due schedules, even if the process stalls during it.
+    monkeypatch.setattr(firing, "MAX_PLANNING_SECONDS", 60.0)
     return clock
 
 

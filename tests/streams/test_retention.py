@@ -12,10 +12,11 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, StreamLog
 from django_pgbus.postgres.own_connection import close, own_connection
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
 from django_pgbus.streams.log_statement import log_table
 from tests.events.test_publishing import heard
-from tests.sessions import execute, sessions
+from tests.sessions import execute, sessions, until
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
@@ -144,6 +145,32 @@ def test_nothing_is_dropped_where_appends_may_be_making_partitions():
 # --- with others ----------------------------------------------------------------------------------------
 
 
+def begin_blocked_sweep(sweeper):
+    """
+    Start a sweep that gives up on a lock, and return a future of its count once the sweep is blocked.
+
+    A stalled test can miss the short wait, so the sweep itself checks that it ran into its lock timeout.
+    """
+    errors = []
+
+    def note_errors(run, *args):
+        try:
+            return run(*args)
+        except OperationalError as error:
+            errors.append(sqlstate(error))
+            raise
+
+    def sweep():
+        with connection.execute_wrapper(note_errors):
+            count = sweeps.drop_old_partitions()
+        assert LOCK_NOT_AVAILABLE in errors
+        return count
+
+    future = sweeper.begin(sweep)
+    until(lambda: sweeper.is_blocked() or future.done())
+    return future
+
+
 @pytest.mark.needs_session("what is begun beside appends needs its lock timeout from statement to statement")
 def test_appends_go_on_while_it_waits_for_a_transaction_that_used_the_log(monkeypatch):
     monkeypatch.setattr(partitions, "LOCK_TIMEOUT", "300ms")
@@ -151,8 +178,7 @@ def test_appends_go_on_while_it_waits_for_a_transaction_that_used_the_log(monkey
     with sessions(2) as (reader, sweeper):
         reader.open()
         reader.do(log.append, "open")
-        dropping = sweeper.begin(sweeps.drop_old_partitions)
-        sweeper.wait_until_blocked()
+        dropping = begin_blocked_sweep(sweeper)
         assert log.append("meanwhile") == 37
         assert dropping.result(20) == 0
         pending = [found.number for found in partitions.attached(log.id()) if found.is_pending]
@@ -180,8 +206,7 @@ def test_what_is_finished_later_waits_for_old_snapshots_but_not_long_enough_to_b
         reader.open()
         reader.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         reader.sql("SELECT 1")
-        finishing = sweeper.begin(sweeps.drop_old_partitions)
-        sweeper.wait_until_blocked()
+        finishing = begin_blocked_sweep(sweeper)
         assert partitions.create_for_append(log.id(), 10, 100) > 0, "it waits for a tenth of a second, and then goes on"
         assert finishing.result(20) == 0
         reader.commit()

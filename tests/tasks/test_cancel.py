@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import queue
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -131,8 +132,11 @@ def catches_the_interrupt():
 
 @task
 def blocks_in_c():
-    here.started.set()
-    here.finish.wait(TIMEOUT_SECONDS)
+    try:
+        here.started.set()
+        here.released.get(timeout=TIMEOUT_SECONDS)
+    except JobCancelled:  # On a busy machine, the interrupt can arrive before the thread has entered the C call.
+        work_until(lambda: False)
 
 
 @limits_concurrency(to=1, key=lambda name: "cancel")
@@ -252,11 +256,12 @@ def test_a_job_that_never_saw_the_flag_succeeds():
 
 def test_a_forced_job_that_does_not_stop_ends_its_process(monkeypatch):
     monkeypatch.setattr(timeouts, "HARD_MARGIN_SECONDS", 0.05)
-    result = blocks_in_c.enqueue()
+    result, here.released = blocks_in_c.enqueue(), queue.SimpleQueue()
     with a_worker() as worker:
         assert here.started.wait(TIMEOUT_SECONDS)
         cancel(result, force=True)
         until(lambda: worker.code is not None)
+        here.released.put(None)
         here.finish.set()
     assert worker.code == HARD_TIMEOUT
 

@@ -42,8 +42,8 @@ def carried(model, id):
     return model.objects.values(*CARRIED).get(id=id)
 
 
-def seconds_ago(moment):
-    return float(execute("SELECT extract(epoch FROM statement_timestamp() - %s::timestamptz)", [moment])[0][0])
+def database_now():
+    return execute("SELECT statement_timestamp()")[0][0]
 
 
 # --- enter ----------------------------------------------------------------------------------------------
@@ -164,23 +164,24 @@ def test_succeeded_it_is_archived_with_its_result_and_its_times():
     delivery = claim_one(worker=worker)
     before, now = carried(Message, id), time.monotonic()
     done = Success(delivery=delivery, result='{"a": 1}', ran_for=2.0, ended=now - 5.0)
+    began = database_now()
     assert lifecycle.succeed([done], now) == {id}
     archived = Archived.objects.get(id=id)
     assert carried(Archived, id) == before
     assert (archived.outcome, archived.result, archived.note) == ("succeeded", '{"a": 1}', "")
     assert (archived.worker, archived.delivery, archived.attempts) == (worker, 1, 1)
     assert archived.finished_at - archived.started_at == timedelta(seconds=2)
-    assert seconds_ago(archived.finished_at) == pytest.approx(5, abs=1)
+    assert began <= archived.finished_at + timedelta(seconds=5) <= database_now()
     assert not Message.objects.exists()
 
 
 def test_failed_it_waits_for_its_next_attempt_with_the_error():
     (id,) = put()
-    delivery = claim_one()
+    delivery, began = claim_one(), database_now()
     assert fail(delivery, delay=50) == {id: False}
     delayed = Delayed.objects.get(id=id)
     assert (delayed.reason, delayed.attempts, delayed.delivery) == ("retry", 1, 1)
-    assert -seconds_ago(delayed.due_at) == pytest.approx(50, abs=1)
+    assert began <= delayed.due_at - timedelta(seconds=50) <= database_now()
     (entry,) = delayed.errors
     assert entry["exception"] == "builtins.ValueError"
     assert {"traceback", "worker", "attempt", "started_at", "failed_at"} <= set(entry)
@@ -206,12 +207,12 @@ def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_asser
 def test_given_up_it_is_a_dead_letter(reason):
     (id,) = put()
     delivery = claim_one()
-    before = carried(Message, id)
+    before, began = carried(Message, id), database_now()
     assert give_up(delivery, reason=reason) == {id: False}
     letter = DeadLetter.objects.get(id=id)
     assert carried(DeadLetter, id) == before
     assert (letter.reason, letter.attempts, letter.delivery, len(letter.errors)) == (reason, 1, 1, 1)
-    assert seconds_ago(letter.died_at) < 5
+    assert began <= letter.died_at <= database_now()
     assert letter.started_at <= letter.died_at
 
 

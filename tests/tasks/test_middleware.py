@@ -41,8 +41,10 @@ from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.observability.mcp import payloads as mcp_payloads
 from django_pgbus.tasks import lifecycle, middleware, payload, tracing
 from django_pgbus.tasks.execution import runnable
+from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.running import a_worker, run_burst
+from tests.sessions import TIMEOUT_SECONDS, until
 
 pytestmark = pytest.mark.django_db
 in_worker = pytest.mark.django_db(transaction=True)
@@ -51,6 +53,16 @@ LOCALE = ["django_pgbus.middleware.LanguageMiddleware", "django_pgbus.middleware
 tenant = ContextVar("tenant", default=None)
 seen = []
 steps = []
+hanging = []
+
+
+def hang():
+    try:
+        hanging.append(True)
+        while True:
+            time.sleep(0.01)
+    finally:
+        hanging.clear()
 
 
 @contextmanager
@@ -78,8 +90,8 @@ class Tenant(Middleware):
             raise LookupError
         if context == "give up":
             raise GiveUp("The tenant was deleted.")
-        while context == "hang":
-            time.sleep(0.01)
+        if context == "hang":
+            hang()
         with as_tenant(context), suppress(KeyError):
             yield
         if context == "fail exit":
@@ -165,8 +177,7 @@ async def afails():
 @task(max_attempts=1, timeout=0.05)
 def endless():
     seen.append(tenant.get())
-    while True:
-        time.sleep(0.01)
+    hang()
 
 
 @task
@@ -364,7 +375,10 @@ def test_error_on_exit_after_the_commit_is_only_reported(install):
 
 
 @in_worker
-def test_timeout_interrupts_entry_and_function_and_the_middleware_exits(install):
+def test_timeout_interrupts_entry_and_function_and_the_middleware_exits(install, monkeypatch):
+    # On a busy machine, the timeout could otherwise end a job before it has reached the place under test.
+    interrupt = TimeoutWatch.interrupt
+    monkeypatch.setattr(TimeoutWatch, "interrupt", lambda watch, now: interrupt(watch, now) if hanging else [])
     install("Recording", "Tenant")
     results = []
     for name in ("hang", "acme"):
@@ -372,8 +386,8 @@ def test_timeout_interrupts_entry_and_function_and_the_middleware_exits(install)
             results.append(endless.enqueue())
     run_burst(threads=1)
     assert [errors_of(result) for result in results] == [[TaskTimeout], [TaskTimeout]]
-    assert "hang" not in seen
-    assert [step[0] for step in steps].count("enter") == [step[0] for step in steps].count("exit")
+    assert seen == ["acme"]
+    assert [step[0] for step in steps] == ["enter", "exit"] * 2
 
 
 def test_async_job_uses_awrap(install):
@@ -444,7 +458,7 @@ def test_admin_and_mcp_never_show_context(start):
 
 
 @task
-@debounce(key=lambda when: "middleware", wait=1)
+@debounce(key=lambda when: "middleware", wait=500)
 def debounced(when):
     seen.append((tenant.get(), when))
 
@@ -471,10 +485,11 @@ def until_cancelled():
 def test_middleware_exits_after_a_forced_cancellation(install):
     install("Recording")
     running.clear()
-    result = until_cancelled.using(timeout=20).enqueue()
+    result = until_cancelled.using(timeout=60).enqueue()
     with a_worker():
-        assert running.wait(10)
+        assert running.wait(TIMEOUT_SECONDS)
         assert cancel(result, force=True)
+        until(lambda: result.refresh() or result.is_finished)
     assert errors_of(result) == [JobCancelled]
     assert [step[0] for step in steps] == ["enter", "exit"]
 

@@ -245,10 +245,12 @@ class TestInAWorker:
         with sessions() as other:
             other.open()
             other.sql("LOCK TABLE pgbus_progress IN ACCESS EXCLUSIVE MODE")
-            code = run_burst()
-            other.roll_back()
-        result.refresh()
-        assert (code, result.status, result.attempts, shown(result)) == (0, "SUCCESSFUL", 1, None)
+            with a_worker() as worker:
+                try:
+                    until(lambda: result.refresh() or result.is_finished)
+                finally:
+                    other.roll_back()  # Before the worker stops, because its sweeps wait for the lock too.
+        assert (worker.code, result.status, result.attempts, shown(result)) == (0, "SUCCESSFUL", 1, None)
 
     def test_a_failing_write_is_reported_and_does_not_harm_the_job(self):
         result = counts.enqueue(2)

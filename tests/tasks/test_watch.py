@@ -41,8 +41,8 @@ class Running(threading.Thread):
     def run(self):
         try:
             self.watch.arm(self.delivery, self.timeout)
-            self.armed.set()
             try:
+                self.armed.set()  # Inside the block, because the interrupt can arrive before this call returns.
                 spin()
             finally:
                 self.watch.disarm()

@@ -85,6 +85,7 @@ def sessions() -> int:
 
 
 def test_the_connection_is_its_own_and_closed_afterwards() -> None:
+    until(lambda: sessions() == 0)  # The backend of an earlier test's connection may still be exiting.
     mine = connections["default"]
     with reading():
         assert connections["default"] is not mine
