@@ -7,172 +7,35 @@ finished jobs and dead letters.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any, ClassVar, Final
 
-from django.contrib import admin, messages
-from django.contrib.admin.utils import quote, unquote
-from django.db.models import Model, Q, QuerySet
+from django.contrib import admin
+from django.contrib.admin.utils import quote
 from django.db.models.functions import Left
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.filters import EVENT_ORDERING, filter_by_event, parse_event_id, selects_event_copies
-from django_pgbus.admin.common.lists import LinkedValueFilter
-from django_pgbus.admin.common.markup import path_html, status_html
-from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
+from django_pgbus.admin.jobs.event_copies import is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
-from django_pgbus.admin.jobs.labels import code_at
+from django_pgbus.admin.jobs.list_base import JobListAdmin
 from django_pgbus.admin.jobs.progress_bar import progress_bar
-from django_pgbus.admin.jobs.tabs import tab_of, tabs
 from django_pgbus.admin.jobs.timeline import timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus, Text
-from django_pgbus.observability import key_names
-from django_pgbus.progress import store as progress
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.results import parsed_id
 
-TABLES: Final[dict[str, type[Model]]] = {
-    "ready": Message,
-    "running": Message,
-    "delayed": Delayed,
-    "parked": BlockedExecution,
-    "succeeded": Archived,
-    "skipped": Archived,
-    "discarded": Archived,
-    "dead": DeadLetter,
-}
-MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
-    Message: _("Job %(id)s is ready or running."),
-    Delayed: _("Job %(id)s is delayed."),
-    BlockedExecution: _("Job %(id)s is parked, waiting for a concurrency slot or a uniqueness key."),
-    Archived: _("Job %(id)s is finished."),
-    DeadLetter: _("Job %(id)s is a dead letter."),
-}
 MAX_DESCRIPTION_CHARACTERS: Final = 200
 
 
-class BatchFilter(LinkedValueFilter):
-    """Show only the jobs of one batch. The batch's page links to this filter."""
+class BaseJobAdmin(JobListAdmin):
+    """The admin page for one job table. This class adds the detail page to the list."""
 
-    title = _("batch")
-    parameter_name = "batch"
-
-    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
-        """
-        Return the batch's jobs.
-
-        The filter compares the batch id with a range instead of using equality, so that only the index on batch ids can
-        provide the sort order, which makes PostgreSQL choose that index (see `batches/stats_sql.py`).
-        """
-        id = parsed_id(value)
-        return queryset.none() if id is None else queryset.filter(batch_id__range=(id, id))
-
-
-class BaseJobAdmin(EventCopiesAdmin):
-    """The admin page for one job table. The URL of a job that has moved to another table redirects there."""
-
-    heavy: ClassVar[tuple[str, ...]] = ("payload", "errors", "constraints")
     # Whether jobs in this table can hold concurrency slots or uniqueness keys. False for jobs that have ended.
     may_hold_locks: ClassVar[bool] = True
-    search_fields = ("id",)  # Makes Django show the search box; get_search_results() does the search.
-    search_help_text = _("A job ID, an event ID, or part of a task path or topic")
-    sortable_by: ClassVar[tuple[str, ...]] = ("job",)
-    list_display_links = ("job",)
-
-    # --- the list -----------------------------------------------------------------------------------------
-
-    def searches_text(self, term: str) -> bool:
-        """Return whether the search term must be matched against task paths and topics, which are not indexed."""
-        term = term.strip()
-        return bool(term) and parsed_id(term) is None and parse_event_id(term) is None
-
-    def get_ordering(self, request: HttpRequest) -> Any:
-        """Return the ordering. A batch's jobs and jobs that deliver events come newest first, to match their indexes."""
-        if str(BatchFilter.parameter_name) in request.GET:
-            return ("-batch_id", "-id")
-        return EVENT_ORDERING if selects_event_copies(request) else super().get_ordering(request)
-
-    def get_search_results(
-        self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
-    ) -> tuple[QuerySet[Any], bool]:
-        """Search by job id, by event id, or for a substring of the task path or topic."""
-        term = search_term.strip()
-        if not term:
-            return queryset, False
-        if (pk := parsed_id(term)) is not None:
-            return queryset.filter(pk=pk), False
-        if (event := parse_event_id(term)) is not None:
-            return filter_by_event(queryset, event), False
-        return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False
-
-    def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the tabs for the job states. If the user searched for the id of a job in another table, link to that job."""
-        super().extend_list_context(request, context)
-        listed: Any = context["cl"]
-        context["pgbus_tabs"] = tabs(self, request, tab_of(self, request))
-        if not listed.result_list and (pk := parsed_id(listed.query.strip())):
-            context["pgbus_elsewhere"] = self._moved_notice(request, pk)
-
-    @admin.display(description=_("ID"), ordering="id")
-    def job(self, obj: Any) -> str:
-        """Return the id without thousands separators, as it appears in logs."""
-        return str(obj.pk)
-
-    @admin.display(description=_("task"))
-    def task_path(self, obj: Any) -> SafeString:
-        """Return the task's path, with a warning if it cannot be imported, and the topic if the job delivers an event."""
-        shown = path_html(obj.task)
-        if obj.found_task is None:
-            shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
-        if not is_copy(obj):
-            return shown
-        topic = _("without a topic") if obj.topic is None else formatting.printable(obj.topic)
-        return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic)
-
-    @admin.display(description=_("state"))
-    def state(self, obj: Any) -> SafeString:
-        """Return the job's status label, and its progress if it is running and has reported any."""
-        if obj.progress is None or self.model is not Message:
-            return status_html(obj.standing)
-        bar = progress_bar(obj.pk, obj.progress, obj.standing, in_list=True)
-        return format_html("{} {}", status_html(obj.standing), bar)
-
-    @admin.display(description=_("enqueued at"))
-    def enqueued(self, obj: Any) -> str:
-        """Return when the job was first enqueued."""
-        return formatting.timestamp(obj.enqueued_at)
-
-    # --- detail page --------------------------------------------------------------------------------------
-
-    def attach_display_data(self, rows: Sequence[Any]) -> None:
-        """Attach to each row its status and its task or handler (None if the import fails), and mask secret keys."""
-        paths = {_import_key(row) for row in rows}
-        found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
-        situation = job_status.read_snapshot()
-        loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
-        masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
-        reported = {} if self.model in {Delayed, BlockedExecution} else progress.read(row.pk for row in rows)
-        for row in rows:
-            row.progress = reported.get(row.pk)
-            if row.pk in masked:
-                row.constraints = masked[row.pk]
-            row.found_task = found[_import_key(row)]
-            row.situation = situation
-            row.standing = self.standing(row)
-
-    def standing(self, row: Any) -> DisplayStatus | None:
-        """Return the status of a row. Subclasses override this; None means that no status is shown."""
-        return None
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the job with its display data attached."""
@@ -274,35 +137,6 @@ class BaseJobAdmin(EventCopiesAdmin):
             return format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
         described = formatting.shortened(found[0], MAX_DESCRIPTION_CHARACTERS)
         return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described)
-
-    # --- jobs in other tables -----------------------------------------------------------------------------
-
-    def _get_obj_does_not_exist_redirect(
-        self, request: HttpRequest, opts: Any, object_id: str
-    ) -> HttpResponseRedirect | HttpResponse:
-        """Redirect to the job's current page. Jobs move between tables as their state changes."""
-        pk = parsed_id(unquote(object_id))
-        if pk is not None and (found := self._moved_notice(request, pk)):
-            self.message_user(request, found["text"], messages.INFO)
-            return HttpResponseRedirect(found["url"])
-        missing: HttpResponse = super()._get_obj_does_not_exist_redirect(request, opts, object_id)  # type: ignore[misc]
-        return missing
-
-    def current_url(self, request: HttpRequest, pk: Any) -> str:
-        """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
-        found = lifecycle.find(pk)
-        return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
-
-    def _moved_notice(self, request: HttpRequest, pk: int) -> dict[str, str]:
-        found = lifecycle.find(pk)
-        if found is None or TABLES[found.state] is self.model:
-            return {}
-        url = self.link(request, TABLES[found.state], "change", quote(pk))
-        return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
-
-
-def _import_key(row: Any) -> tuple[str, bool]:
-    return row.task, is_copy(row)
 
 
 def _failed_attempts(job: Any) -> list[payloads.FailedAttempt]:

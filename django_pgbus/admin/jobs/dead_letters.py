@@ -21,7 +21,8 @@ from django_pgbus.admin.common.actions import ActionOutcome, JobAction
 from django_pgbus.admin.common.filters import EventFilter, EventsFilter
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
 from django_pgbus.admin.common.markup import dead_letter_summary
-from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
+from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.conf import database
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus

@@ -27,7 +27,8 @@ from django_pgbus.admin.common.lists import (
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
-from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
+from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
 from django_pgbus.queues import stats

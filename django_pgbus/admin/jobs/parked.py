@@ -16,7 +16,8 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter, UnindexedQueueFilter
 from django_pgbus.admin.jobs.actions import DISCARD, RUN_NOW
-from django_pgbus.admin.jobs.base import BaseJobAdmin, BatchFilter
+from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status

@@ -13,7 +13,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.jobs.base import TABLES
+from django_pgbus.admin.jobs.list_base import TABLES
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.schedules.skips import Skip, read_skips
 from django_pgbus.tasks import stats
