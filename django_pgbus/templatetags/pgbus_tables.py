@@ -1,0 +1,56 @@
+"""The template tag that lets a table be shown as one card per row on a narrow screen."""
+
+from __future__ import annotations
+
+import re
+from html import unescape
+
+from django import template
+from django.utils.html import escape
+from django.utils.safestring import SafeString
+
+register = template.Library()
+
+# These patterns run on rendered templates, where users' text is escaped and therefore cannot look like a tag.
+TABLE = re.compile(r"(<table\b[^>]*)(>.*?</thead>)(.*?</table>)", re.DOTALL)
+HEADING = re.compile(r"<th\b[^>]*>(.*?)</th>", re.DOTALL)
+ROW = re.compile(r"<tr\b.*?</tr>", re.DOTALL)
+CELL = re.compile(r"<(t[dh])\b([^>]*)>")
+COLSPAN = re.compile(r'\bcolspan="(\d+)"')
+NOT_A_LABEL = re.compile(r'<span class="sortpriority".*?</span>|<[^>]*>', re.DOTALL)
+
+
+@register.simple_block_tag
+def pgbus_stacked(content: str) -> SafeString:
+    """
+    Mark the enclosed tables with `data-stacked`, and copy each column's heading to the `data-label` of its cells.
+
+    admin.css shows these labels on a narrow screen. Working on the rendered HTML also covers the tables of Django's
+    change lists, whose cells no template of ours renders. A table needs a `<thead>` with one row, and must not contain
+    another table. Row headers, cells that span columns and cells with their own `data-label` are left unchanged.
+    """
+    return SafeString(TABLE.sub(_label_table, content))
+
+
+def _label_table(table: re.Match[str]) -> str:
+    start, head, body = table.groups()
+    if "data-stacked" in start:
+        return table[0]
+    labels = [" ".join(unescape(NOT_A_LABEL.sub("", heading)).split()) for heading in HEADING.findall(head)]
+    return f"{start} data-stacked{head}{ROW.sub(lambda row: _label_row(row[0], labels), body)}"
+
+
+def _label_row(row: str, labels: list[str]) -> str:
+    column = 0
+
+    def label_cell(cell: re.Match[str]) -> str:
+        nonlocal column
+        tag, attributes = cell.groups()
+        label = labels[column] if column < len(labels) else ""
+        span = COLSPAN.search(attributes)
+        column += int(span[1]) if span else 1
+        if tag == "th" or span or not label or 'data-label="' in attributes:
+            return cell[0]
+        return f'<td{attributes} data-label="{escape(label)}">'
+
+    return CELL.sub(label_cell, row)
