@@ -266,6 +266,7 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "settled_before": lambda w: lifecycle.settled_before([w.running, w.done]),
     "discard": lambda w: lifecycle.discard([*w.all, w.handed_back, w.event_back]),
     "discard_dead": lambda w: lifecycle.discard_dead([w.dead.id]),
+    "discard_queued": lambda w: lifecycle.discard_queued([*w.all, w.handed_back, w.event_back]),
     "fail_timed_out": lambda w: lifecycle.fail_timed_out(
         w.limited_running.id, w.limited_running.delivery, max_attempts=5, ran_for=1, worker="w"
     ),

@@ -134,6 +134,26 @@ def _discard_once(wanted: list[int], *, force: bool) -> tuple[set[int], set[int]
         return {*(row.id for row in waiting), *discarded}, marked
 
 
+def discard_queued(ids: Iterable[int]) -> list[int]:
+    """
+    Archive ready and delayed jobs as discarded, and return their ids. Running and parked jobs are left unchanged.
+
+    Locks: messages, delayed, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    wanted = sorted(set(ids))
+
+    def transition() -> list[int]:
+        with transaction.atomic(using=database()):
+            gone: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted) + sql.DISCARD_DELAYED.rows(ids=wanted)
+            constrained = sorted(row.id for row in gone if row.constrained)
+            freed, unique_keys = slots.free(constrained), keys.free(constrained)
+            claims.release([(row.id, row.delivery) for row in gone if row.event_id is not None and row.constrained])
+            let_in_after_commit(freed, unique_keys, counts.settled(failed=[row.batch_id for row in gone]))
+            return sorted(row.id for row in gone)
+
+    return retrying(transition)
+
+
 def discard_parked(
     key: str, *, waits_for: str = "semaphore", up_to: int | None = None, seen_at: str | None = None
 ) -> int:
