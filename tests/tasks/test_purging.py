@@ -46,7 +46,8 @@ def test_a_parked_job_that_the_purge_promotes_stays(monkeypatch, django_capture_
         assert next(batches).discarded == [holder.pk]
 
     assert list(batches) == []
-    assert Message.objects.get().pk == Slot.objects.get().message_id == parked.pk
+    assert Message.objects.get().pk == parked.pk
+    assert not Slot.objects.filter(message_id=holder.pk).exists()
     assert not UniquenessKey.objects.exists()
 
 

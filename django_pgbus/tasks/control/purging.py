@@ -1,5 +1,5 @@
 """
-Purge a queue: discard the jobs that were ready or delayed when the operator confirmed. The admin and the command line use it.
+Purge a queue: discard the jobs that were ready or delayed when the operator confirmed.
 
 Running jobs, parked jobs and dead letters are left unchanged. Discarding a job frees its concurrency slot and uniqueness
 key, so a parked job can become ready during a purge. It is not discarded.
@@ -89,6 +89,6 @@ def purge_queue(
         # A job that became due between the statements for the two tables was missed by both. The second try needs its
         # own transaction to keep the lock order.
         if missed := sorted(set(found) - set(discarded)):
-            discarded += retrying(lambda: discard(missed))  # noqa: B023
+            discarded += retrying(lambda: discard(missed))
         after = found[-1]
         yield PurgedBatch(found=found, discarded=sorted(discarded))
