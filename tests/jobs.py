@@ -6,14 +6,20 @@ import asyncio
 import os
 import threading
 import time
-from collections import defaultdict
 from typing import Any
 
 from django_pgbus import Snooze, task
 
+
+class Events(dict[str, threading.Event]):
+    """Creates events on first use. A defaultdict could give two threads different events for one name."""
+
+    def __missing__(self, name: str) -> threading.Event:
+        return self.setdefault(name, threading.Event())
+
+
 calls: list[Any] = []
-gates: dict[str, threading.Event] = defaultdict(threading.Event)
-reached: dict[str, threading.Event] = defaultdict(threading.Event)
+gates, reached = Events(), Events()
 
 
 @task

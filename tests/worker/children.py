@@ -134,18 +134,19 @@ def leaves_a_process(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID
 
 
 def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
-    """Block all threads for four seconds with a C call that holds the GIL, then continue."""
+    """Block all threads with a C call that holds the GIL, until the test opens the FIFO named by the argument."""
     demands = _begin(reports, ("claimed", {None: [(7, 1, False, None)]}), ("started", [7]))
 
     def a_job_that_calls_c() -> None:
-        ctypes.PyDLL(None).usleep(4_000_000)
+        while ctypes.PyDLL(None).open(argument(plan).encode(), os.O_RDONLY) < 0:
+            pass  # A signal interrupted the call.
 
     thread = threading.Thread(target=a_job_that_calls_c)
     thread.start()
     thread.join()
     reports.send(("ended", [7]))
-    reports.send(RUNNING)
-    _until(demands, ShutdownStage.DRAIN)
+    while demands.wait(0.05) < ShutdownStage.DRAIN:
+        reports.send(RUNNING)
     return 0
 
 

@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from django.db import connection
 
 import django_pgbus
 from django_pgbus.diagnostics.doctor import checklist as doctor
@@ -44,9 +45,17 @@ def message(**fields: Any) -> Message:
     return Message.objects.create(**{"queue": "default", "task": noop.module_path, "payload": "{}", **fields})
 
 
+def flush_statistics() -> None:
+    """Publish this session's row counts. PostgreSQL delays them, and would add them to what a later VACUUM has found."""
+    if connection.pg_version >= 150000:
+        execute("SELECT pg_stat_force_next_flush()")
+        execute("SELECT 1")
+
+
 @pytest.fixture
 def healthy(transactional_db: None) -> Iterator[None]:
     """Set up a database with one worker and no warnings or failures."""
+    flush_statistics()
     for (table,) in execute("SELECT relid::regclass FROM pg_stat_user_tables WHERE n_dead_tup > 0"):
         execute(f"VACUUM {table}")
     Worker.objects.all().delete()

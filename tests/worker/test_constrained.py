@@ -7,7 +7,7 @@ import threading
 import time
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 
 from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.models import Message, Slot
@@ -20,7 +20,7 @@ from tests.sessions import until
 pytestmark = [COMMITTED, pytest.mark.needs_session("it never polls, and is woken by notifications", listen="none")]
 NEVER = 60.0  # seconds between polls: longer than the test has patience
 
-most = {"now": 0, "ever": 0}
+most = {"now": 0, "ever": 0, "awaited": 0}
 counting = threading.Lock()
 
 
@@ -28,6 +28,7 @@ def _run() -> None:
     with counting:
         most["now"] += 1
         most["ever"] = max(most["ever"], most["now"])
+    until(lambda: most["ever"] >= most["awaited"])  # Short jobs might otherwise never overlap.
     time.sleep(0.005)
     with counting:
         most["now"] -= 1
@@ -78,7 +79,7 @@ snoozed: list[str] = []
 
 @pytest.fixture(autouse=True)
 def fresh():
-    most.update(now=0, ever=0)
+    most.update(now=0, ever=0, awaited=0)
     snoozed.clear()
 
 
@@ -92,6 +93,7 @@ def all_done(ids):
     ids=lambda made: getattr(made, "name", None),
 )
 def test_never_more_at_once_and_nobody_waits_for_a_poll(made, at_once):
+    most["awaited"] = at_once
     ids = [enqueue(made) for _ in range(12)]
     with a_worker(threads=4, poll=NEVER):
         until(all_done(ids))
@@ -129,8 +131,9 @@ def test_slot_and_key_and_uniqueness_together():
 def test_a_limited_job_that_is_due_later_starts_then():
     """No message moves when it is due: it is parked, and becomes a candidate."""
     with a_worker(poll=NEVER):
-        id = enqueue(counted, after=0.3)
-        assert state(id) == "parked"
+        with transaction.atomic():  # The worker cannot start the job before the test has seen it parked.
+            id = enqueue(counted, after=0.3)
+            assert state(id) == "parked"
         until(all_done([id]))
 
 
@@ -144,6 +147,7 @@ def test_a_limited_job_that_snoozes_gives_its_slot_to_the_next_and_runs_again():
 
 
 def test_what_is_stopped_in_mid_flight_goes_on_with_the_next_worker():
+    most["awaited"] = 2
     ids = [enqueue(counted) for _ in range(30)]
     with a_worker(threads=4, poll=NEVER):
         until(lambda: state(ids[0]) == "succeeded")

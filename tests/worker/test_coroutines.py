@@ -79,6 +79,7 @@ def pool(outcomes):
     pool = CoroutinePool(run, "test")
     pool.executor = executor
     yield pool
+    until(lambda: not asyncio.all_tasks(pool._loop))  # A run cleans up after it has reported its outcome.
     pool.stop()
     until(lambda: not pool._loop.is_running())
     pool._loop.close()
@@ -147,17 +148,23 @@ def test_a_failure_that_is_told_while_the_run_is_cancelled_stays_a_failure(pool,
     assert [type(outcome) for outcome in outcomes] == [DeadLettered]
 
 
+loop_released = threading.Event()
+
+
+@task(timeout=0.1, max_attempts=1)
+async def blocks_the_loop():
+    loop_released.wait(60)  # A blocked loop cannot cancel the run at its timeout.
+
+
 def test_an_async_run_past_its_hard_limit_is_stuck_until_it_ends(pool, outcomes, monkeypatch):
     monkeypatch.setattr("django_pgbus.tasks.execution.timeouts.HARD_MARGIN_SECONDS", 0.0)
-    blocked = threading.Event()
-    job = delivery("sleeps_for_ever")
-    job.payload = '{"args": [], "kwargs": {}}'
+    loop_released.clear()
+    job = own("blocks_the_loop", '{"args": [], "kwargs": {}}')
     watch = pool.executor._watch
     put(pool, job)
     until(lambda: watch.next_deadline() < float("inf"))
-    pool._loop.call_soon_threadsafe(blocked.wait, 10)  # no timeout of the loop's own can be heard
     until(lambda: watch.interrupt(time.monotonic()) == [job])
-    blocked.set()
+    loop_released.set()
     until(lambda: outcomes)
     assert watch.interrupt(time.monotonic() + 100) == []
     assert watch.next_deadline() == float("inf")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 
 import pytest
@@ -82,7 +83,8 @@ def test_a_clock_that_is_off_is_a_warning(healthy, monkeypatch):
 
     (found,) = complaints()
     assert found.subject == "clock"
-    assert "600.0 s ahead of this host's" in found.text
+    (seconds,) = re.findall(r"([\d.]+) s ahead of this host's", found.text)
+    assert float(seconds) == pytest.approx(600, abs=10)  # The query's round trip is part of the measurement.
 
 
 def test_a_server_of_the_future_is_a_warning(healthy, monkeypatch):

@@ -8,7 +8,7 @@ from django.db import connection
 from django_pgbus.diagnostics.doctor import vacuum
 from django_pgbus.diagnostics.doctor.findings import Grade
 from tests.sessions import execute, sessions
-from tests.worker.doctors import complaint, complaints
+from tests.worker.doctors import complaint, complaints, flush_statistics
 from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
@@ -29,6 +29,8 @@ def test_autovacuum_that_is_off_for_a_table_fails(healthy, options):
 
 def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
     monkeypatch.setattr(vacuum, "DEAD_ROWS_THRESHOLD", 100)
+    execute("TRUNCATE pgbus_levels")
+    flush_statistics()
     execute("VACUUM pgbus_levels")
     execute("ALTER TABLE pgbus_levels SET (autovacuum_enabled = false)")
     try:
@@ -36,8 +38,7 @@ def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
             "INSERT INTO pgbus_levels (queue, priority, suspect) SELECT n, 0, false FROM generate_series(1, 500) AS n"
         )
         execute("DELETE FROM pgbus_levels")
-        execute("SELECT pg_stat_force_next_flush()")
-        execute("SELECT 1")
+        flush_statistics()
         lag = [one for one in complaints("autovacuum") if one.where == "pgbus_levels" and one.grade is Grade.WARN]
     finally:
         execute("ALTER TABLE pgbus_levels RESET (autovacuum_enabled)")

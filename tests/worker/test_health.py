@@ -5,16 +5,22 @@ from __future__ import annotations
 import http.client
 import json
 import socket
-import time
 from types import SimpleNamespace
 
 import pytest
 
 from django_pgbus.worker.shutdown import ShutdownStage
+from django_pgbus.worker.supervisor import http_health
 from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import MAX_ITERATION_SECONDS, HealthServer, SupervisorStatus
 
 FINE = SupervisorStatus(not_live=[], not_ready=[], processes=[])
+NOW = 1000.0
+
+
+@pytest.fixture(autouse=True)
+def _frozen_clock(monkeypatch):
+    monkeypatch.setattr(http_health, "time", SimpleNamespace(monotonic=lambda: NOW))
 
 
 @pytest.fixture
@@ -48,12 +54,12 @@ def slot(state=None, *, stalled=False, failures=0, heard=0.0):
         ledger = ChildState()
         if state:
             ledger.enter(("state", state))
-        child = SimpleNamespace(reported=ledger, pid=7, reported_at=time.monotonic() - heard)
+        child = SimpleNamespace(reported=ledger, pid=7, reported_at=NOW - heard)
     return SimpleNamespace(name="w", child=child, failures=failures, watchdog=SimpleNamespace(stalled=stalled))
 
 
 def status(*slots, level=ShutdownStage.RUN, turned=0.0, lost=0):
-    return SupervisorStatus.of(slots, level=level, turned=time.monotonic() - turned, lost=lost)
+    return SupervisorStatus.of(slots, level=level, turned=NOW - turned, lost=lost)
 
 
 def test_a_worker_that_works_is_live_and_ready(serve):

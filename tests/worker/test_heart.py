@@ -123,7 +123,7 @@ def test_a_single_run_whose_message_is_never_renewed_is_given_up_too(hearts, mon
 
 
 def test_no_statement_of_it_takes_longer_than_half_a_beat(hearts):
-    one = hearts(beat=0.4, lease=1.2)
+    one = hearts(beat=8.0, lease=24.0)
     one.beat()
     limits = []
 
@@ -136,7 +136,7 @@ def test_no_statement_of_it_takes_longer_than_half_a_beat(hearts):
         one.beat()
     finally:
         heartbeat.renew = real
-    assert limits == ["200ms"]
+    assert limits == ["4s"]
 
 
 def test_one_is_elected_and_the_next_when_its_term_is_over(hearts):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import mmap
+
 import pytest
 
 from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
@@ -32,11 +34,10 @@ def test_processes_that_start_together_do_not_all_end_together():
 
 def test_memory_in_use_is_seen():
     before = resident_memory()
-    ballast = bytearray(64 << 20)
-    ballast[::4096] = b"x" * len(ballast[::4096])
-
-    assert resident_memory() > before + (48 << 20)
-    del ballast
+    # Map new pages, because malloc could reuse resident memory that an earlier test has freed.
+    with mmap.mmap(-1, 64 << 20, flags=mmap.MAP_PRIVATE) as ballast:
+        ballast[::4096] = b"x" * len(ballast[::4096])
+        assert resident_memory() > before + (48 << 20)
 
 
 def test_memory_is_told_where_there_is_no_proc(monkeypatch):

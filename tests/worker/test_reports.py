@@ -123,11 +123,11 @@ def test_the_timeout_of_a_stream_handler_names_no_job():
 
 def test_bookkeeping_is_cheap():
     ledger = ChildState()
-    began = time.process_time()
+    began = time.thread_time()
     for first in range(0, 20_000, 100):
         ids = list(range(first, first + 100))
         ledger.enter(("claimed", {None: [(id, 1, False, None) for id in ids]}))
         ledger.enter(("started", ids))
         ledger.enter(("ended", ids))
-    assert time.process_time() - began < 0.25  # for a second's worth of jobs; measured 0.02
+    assert time.thread_time() - began < 0.25  # for a second's worth of jobs; measured 0.02
     assert len(ledger) == 0

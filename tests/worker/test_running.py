@@ -89,7 +89,7 @@ def test_a_retry_knows_its_attempt():
 
 def test_snooze_costs_no_attempt():
     jobs.snoozes.enqueue(60)
-    assert run_burst() == 1 or True
+    run_burst()
     delayed = Delayed.objects.get()
     assert (delayed.attempts, delayed.reason, delayed.delivery) == (0, "snoozed", 1)
 
@@ -168,7 +168,8 @@ async def gathers_what_exits():
 
 
 @pytest.mark.parametrize("job", [exiting_backoff, async_exiting_backoff, gathers_what_exits], ids=lambda job: job.name)
-def test_a_run_after_which_something_exits_is_tried_again_and_others_run_on(job):
+def test_a_run_after_which_something_exits_is_tried_again_and_others_run_on(job, settings):
+    settings.PGBUS = {"BACKOFF_BASE": 600}  # The retry must not come due during the test.
     job.enqueue()
     with a_worker("*", threads=1):
         until(lambda: Delayed.objects.exists())

@@ -20,6 +20,7 @@ from django_pgbus import signals
 from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
+from django_pgbus.worker.supervisor import watchdog
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
@@ -111,7 +112,7 @@ class Running:
 
     @property
     def children(self):
-        return [slot.child for slot in self.supervisor.slots if slot.child is not None]
+        return [child for slot in self.supervisor.slots if (child := slot.child) is not None]
 
     def child(self, phase="running"):
         """Return the first child, once it works."""
@@ -371,14 +372,16 @@ def test_reports_of_many_jobs_are_followed_up_to_the_last():
     assert run.recorder.calls[0] == ("reap", [HeldJob(99_999, 1, True, False)])
 
 
-def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran():
-    with running("keeps_the_gil", lease=1.0, beat=0.3) as run:
+def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran(tmp_path):
+    os.mkfifo(fifo := tmp_path / "release")
+    with running("keeps_the_gil", argument=str(fifo), lease=1.0, beat=0.3) as run:
         eventually(lambda: run.stalls)
-        status = run.supervisor.status()
+        status, stalls = run.supervisor.status(), list(run.stalls)
+        fifo.write_bytes(b"")
         eventually(lambda: not run.supervisor.status().not_ready)
         assert run.stop() == 0
 
-    (stall,) = run.stalls
+    (stall,) = stalls
     assert stall["running"] == [7]
     assert stall["seconds"] >= 1.0
     assert "a_job_that_calls_c" in stall["stacks"]
@@ -386,12 +389,16 @@ def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran():
     assert run.ends[0]["ending"] == "done"
 
 
-def test_a_silent_process_is_named_with_what_runs_in_it_and_lives():
+def test_a_silent_process_is_named_with_what_runs_in_it_and_lives(monkeypatch):
     """Its threads run while their stacks are told: by a thread that holds the GIL, not by a signal."""
+    monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 600.0)  # The busy process may answer late.
     with running("silent", lease=1.0, beat=0.3) as run:
         child = run.child()
         demanded = []
         child.force_stack_dump = lambda: demanded.append(True)
+        eventually(lambda: b"a_job_in_python" in child.stacks)
+        monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 0.0)
+        run.wishes.poke()
         eventually(lambda: run.stalls)
         assert child.ended() is None
         assert run.stop() == 0
@@ -405,9 +412,11 @@ def test_a_silent_process_is_named_with_what_runs_in_it_and_lives():
 
 def test_a_suspended_process_is_named_and_lives_on():
     """No signal waits for it that would read its threads' frames while they go on."""
-    with running("silent", lease=1.0, beat=0.3) as run:
+    with running("silent", lease=600.0, beat=0.3) as run:
         child = run.child()
         os.kill(child.pid, signal.SIGSTOP)
+        eventually(lambda: child.is_suspended)
+        run.supervisor.slots[0].watchdog._lease = 0.0  # Only now, or the process might still send its stacks.
         eventually(lambda: run.stalls)
         suspended = child.is_suspended
         pending = pending_signals(child.pid)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 
 import pytest
 from asgiref.sync import sync_to_async
@@ -20,11 +19,12 @@ from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.test_coroutines import delivery, outcomes, pool, put  # noqa: F401
 
 inside, gate, awaited = threading.Event(), threading.Event(), threading.Event()
+timed_out = []
 
 
 @pytest.fixture(autouse=True)
 def _fresh(monkeypatch):
-    for event in (inside, gate, awaited):
+    for event in (inside, gate, awaited, timed_out):
         event.clear()
     ended = sync_calls.wait_for_running
     monkeypatch.setattr(sync_calls, "wait_for_running", lambda calls: awaited.set() or ended(calls))
@@ -45,7 +45,12 @@ async def blocks(number):
 
 @task(timeout=0.05)
 async def blocks_for_too_long(number):
-    await sync_to_async(waits)()
+    # Block the loop until the call has begun, so that the timeout cannot cancel it earlier.
+    asyncio.get_running_loop().call_soon(inside.wait, TIMEOUT_SECONDS)
+    try:
+        await sync_to_async(waits)()
+    finally:
+        timed_out.append(number)
 
 
 def started(pool, name):  # noqa: F811
@@ -72,10 +77,8 @@ def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_b
     stuck = started(pool, "blocks_for_too_long")
     assert inside.wait(TIMEOUT_SECONDS)
     assert awaited.wait(TIMEOUT_SECONDS)
-    behind = started(pool, "blocks_for_too_long")
-    until(lambda: behind in pool._tasks)
-    began = time.monotonic()
-    until(lambda: time.monotonic() > began + 0.1 and watch.interrupt(float("inf")) == [stuck])
+    started(pool, "blocks_for_too_long")
+    until(lambda: len(timed_out) == 2 and watch.interrupt(float("inf")) == [stuck])
     gate.set()
     until(lambda: not asyncio.all_tasks(pool._loop))
     assert ["TaskTimeout" in outcome.error for outcome in outcomes] == [True, True]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
@@ -9,7 +10,7 @@ from typing import Any
 import pytest
 from django.db import DatabaseError, connection
 
-from django_pgbus.diagnostics.health import HealthReport, Status, health_report
+from django_pgbus.diagnostics.health import HealthReport, Status, age, health_report
 from django_pgbus.models import DeadLetter, Delayed, Election, Message, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.queues import stats as queue_stats
@@ -44,6 +45,17 @@ def said(found: HealthReport) -> str:
     return " ".join(found.reasons)
 
 
+def seconds_in(text: str, template: str) -> int:
+    """Return the duration that `text` has where `template` has `{}`. It grows while the test runs."""
+    found = re.search(re.escape(template).replace(r"\{\}", r"(?:(\d+) min )?(\d+) s"), text)
+    assert found, text
+    return int(found[1] or 0) * 60 + int(found[2])
+
+
+def test_durations_have_two_units() -> None:
+    assert [age(seconds) for seconds in (0.2, 61, 125, 4000)] == ["0 s", "1 min 1 s", "2 min 5 s", "1 h 6 min"]
+
+
 # --- OK ------------------------------------------------------------------------------------------------
 
 
@@ -57,7 +69,7 @@ def test_all_is_well(well: Worker) -> None:
 
 
 def test_a_job_that_was_enqueued_this_moment_stalls_nothing(well: Worker) -> None:
-    waits(59)
+    waits(45)
     assert health_report().status is Status.OK
 
 
@@ -84,10 +96,8 @@ def test_work_and_no_worker() -> None:
     waits(125)
     found = health_report()
     assert found.status is Status.STALLED
-    assert (
-        found.reasons[0]
-        == "No running worker serves any queue, and jobs are waiting in default (the oldest for 2 min 5 s)."
-    )
+    reason = "No running worker serves any queue, and jobs are waiting in default (the oldest for {})."
+    assert 125 <= seconds_in(found.reasons[0], reason) < 140
 
 
 @pytest.mark.parametrize(
@@ -103,12 +113,12 @@ def test_workers_that_take_nothing(well: Worker) -> None:
     waits(61)
     found = health_report()
     assert found.status is Status.STALLED
-    assert "1 ready job waiting, the oldest for 1 min 1 s, but its workers are idle" in said(found)
+    assert 61 <= seconds_in(said(found), "1 ready job waiting, the oldest for {}, but its workers are idle") < 76
 
 
 def test_what_is_due_is_not_moved(well: Worker) -> None:
     rows.a_delayed(due_at=rows.now() - timedelta(seconds=90))
-    assert "overdue by 1 min 30 s" in said(found := health_report())
+    assert 90 <= seconds_in(said(found := health_report()), "overdue by {}") < 105
     assert found.status is Status.STALLED
     Delayed.objects.update(due_at=rows.now() - timedelta(seconds=30))
     assert health_report().status is Status.OK
@@ -117,10 +127,11 @@ def test_what_is_due_is_not_moved(well: Worker) -> None:
 # --- DEGRADED ------------------------------------------------------------------------------------------
 
 
-def degraded(text: str) -> None:
+def degraded(text: str) -> str:
     found = health_report()
     assert text in said(found)
     assert found.status is Status.DEGRADED, found.reasons
+    return said(found)
 
 
 def test_no_worker_and_nothing_to_do() -> None:
@@ -129,7 +140,7 @@ def test_no_worker_and_nothing_to_do() -> None:
 
 def test_a_worker_that_fell_silent(well: Worker) -> None:
     rows.a_worker(name="lost", lease=timedelta(seconds=-1))
-    degraded("1 worker is unresponsive (last heartbeat 0 s ago): lost.")
+    assert seconds_in(degraded("unresponsive"), "1 worker is unresponsive (last heartbeat {} ago): lost.") < 15
 
 
 def test_a_worker_that_is_deaf(well: Worker) -> None:
@@ -158,7 +169,7 @@ def test_a_queue_that_nobody_serves(well: Worker) -> None:
 def test_a_queue_that_is_behind(well: Worker) -> None:
     waits(301)
     rows.a_running(well.id)
-    degraded("Queue default is behind: 1 ready job waiting, the oldest for 5 min 1 s.")
+    assert 301 <= seconds_in(degraded("Queue default is behind"), ": 1 ready job waiting, the oldest for {}.") < 316
 
 
 def test_dead_letters(well: Worker) -> None:
