@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -23,12 +24,31 @@ def runworker(
     Return a function that starts `manage.py runworker` on the test database with the given options.
 
     `pgbus` and `settings` override the worker's settings, and `database_more` extends its DATABASES entry.
-    `hard_margin` and `sweep_every` are in seconds.
+    `hard_margin` and `sweep_every` are in seconds. With `keeps_buffer`, a process claims ahead however slow its jobs are.
+    With `logs_drain`, it prints a line once it has stopped claiming; `RunWorker.drain()` waits for that.
     """
     monkeypatch.setattr(wake, "_sent", wake._RecentlySent())  # Forget notifications sent by earlier tests.
     prepare_runs()
     with started(tmp_path, connection.settings_dict) as start:
         yield start
+
+
+@pytest.fixture
+def holding(tmp_path: Path) -> Callable[..., contextlib.AbstractContextManager[None]]:
+    """Return a context manager that keeps the sleeping jobs and handlers with the given names from ending."""
+
+    @contextlib.contextmanager
+    def hold(*names: str) -> Iterator[None]:
+        files = [tmp_path / f"hold {name}" for name in names]
+        for file in files:
+            file.touch()
+        try:
+            yield
+        finally:
+            for file in files:
+                file.unlink()
+
+    return hold
 
 
 @pytest.fixture

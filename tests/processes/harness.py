@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 from django.db import connection
 
 from tests.processes import tasks
+from tests.processes.apps import DRAINING
 
 ROOT = Path(__file__).resolve().parents[2]
 MANAGE = Path(__file__).with_name("manage.py")
@@ -157,6 +158,18 @@ def alive(pid: int) -> bool:
     return stat is not None and stat[0] not in "ZX"
 
 
+def suspend(pid: int) -> None:
+    """Send SIGSTOP to a process and wait until it has stopped."""
+    os.kill(pid, signal.SIGSTOP)
+    until(lambda: (stat := _stat(pid)) and stat[0] == "T")
+
+
+def signal_if_there(pid: int, number: int) -> None:
+    """Send a signal to a process that may have exited by now."""
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, number)
+
+
 def _is_spawned(pid: int) -> bool:
     with contextlib.suppress(OSError):
         return b"spawn_main" in Path(f"/proc/{pid}/cmdline").read_bytes()
@@ -248,6 +261,11 @@ class RunWorker:
         self.send(signal.SIGTERM)
         return self.wait(seconds)
 
+    def drain(self) -> None:
+        """Send SIGTERM, and wait until the only process has stopped claiming. The worker needs `logs_drain`."""
+        self.send(signal.SIGTERM)
+        self.until_logged(DRAINING)
+
     def until_logged(self, text: str, seconds: float = TIMEOUT_SECONDS) -> None:
         until(lambda: text in self.log, seconds)
 
@@ -260,8 +278,7 @@ class RunWorker:
         self.process.wait(TIMEOUT_SECONDS)
         for pid in self._known:
             if alive(pid) and _is_spawned(pid):
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+                signal_if_there(pid, signal.SIGKILL)
         until(lambda: not any(alive(pid) and _is_spawned(pid) for pid in self._known))
 
 

@@ -24,3 +24,5 @@ globals().update(_said.get("settings", {}))
 # Internal intervals that apps.py patches at startup.
 HARD_MARGIN = _said.get("hard_margin")
 SWEEP_EVERY = _said.get("sweep_every")
+KEEPS_BUFFER = _said.get("keeps_buffer")
+LOGS_DRAIN = _said.get("logs_drain")

@@ -9,6 +9,7 @@ import gc
 import os
 import threading
 import time
+from pathlib import Path
 from typing import Any
 
 from asgiref.sync import sync_to_async
@@ -45,6 +46,18 @@ def record(name: str, event: str) -> None:
 
 
 arecord = sync_to_async(record)
+
+
+def is_held(name: str) -> bool:
+    """Return whether the test is inside `holding(name)`. Workers run in the test's folder."""
+    return Path(f"hold {name}").exists()
+
+
+def sleep(name: str, seconds: float) -> None:
+    """Sleep for `seconds`, and then for as long as the test holds this name."""
+    time.sleep(seconds)
+    while is_held(name):
+        time.sleep(0.01)
 
 
 @task
@@ -88,17 +101,17 @@ async def areads(name: str) -> None:
 def holds(context: Any, name: str, seconds: float, later: float = 0.0) -> None:
     """Sleep for `seconds` on the first attempt, and for `later` on any other."""
     record(name, "began")
-    time.sleep(seconds if context.attempt == 1 else later)
+    sleep(name, seconds if context.attempt == 1 else later)
     connections.close_all()  # The connection may have been lost during the sleep.
     record(name, "ended")
 
 
 @task
 def ticks(name: str, seconds: float) -> None:
-    """Record an event every 20 ms for `seconds`, ignoring shutdown requests."""
+    """Record an event every 20 ms for `seconds` or while the test holds it, ignoring shutdown requests."""
     record(name, "began")
     end = time.monotonic() + seconds
-    while time.monotonic() < end:
+    while time.monotonic() < end or is_held(name):
         record(name, "lives")
         time.sleep(0.02)
     record(name, "ended")
@@ -109,7 +122,7 @@ def ticks(name: str, seconds: float) -> None:
 def holds_alone(name: str, seconds: float) -> int:
     """Sleep for `seconds` and return the worker's pid. Only one job per name runs at a time."""
     record(name, "began")
-    time.sleep(seconds)
+    sleep(name, seconds)
     connections.close_all()
     record(name, "ended")
     return os.getpid()
@@ -130,7 +143,7 @@ async def awaits(name: str, seconds: float, cleans: float = 0.0) -> None:
 @task
 def names_its_process(name: str, seconds: float) -> int:
     record(name, "began")
-    time.sleep(seconds)
+    sleep(name, seconds)
     record(name, "ended")
     return os.getpid()
 
@@ -139,6 +152,8 @@ def names_its_process(name: str, seconds: float) -> int:
 async def anames_its_process(name: str, seconds: float) -> int:
     await arecord(name, "began")
     await asyncio.sleep(seconds)
+    while is_held(name):  # noqa: ASYNC110
+        await asyncio.sleep(0.01)
     await arecord(name, "ended")
     return os.getpid()
 
@@ -160,9 +175,14 @@ def loops_for_ever(name: str) -> None:
         time.sleep(0.01)
 
 
+def print_start(name: str) -> None:
+    """Write the start to the worker's log. Connecting to the database could take longer than a short timeout."""
+    print(f"{name} began", flush=True)
+
+
 @task(timeout=0.3, max_attempts=1)
 def ignores_its_timeout(name: str) -> None:
-    record(name, "began")
+    print_start(name)
     while True:
         with contextlib.suppress(BaseException):
             while True:
@@ -171,7 +191,7 @@ def ignores_its_timeout(name: str) -> None:
 
 @task(timeout=0.3, max_attempts=1)
 async def awaits_in_spite_of_its_timeout(name: str) -> None:
-    await arecord(name, "began")
+    print_start(name)
     while True:
         with contextlib.suppress(asyncio.CancelledError):
             await asyncio.sleep(3600)
@@ -179,7 +199,7 @@ async def awaits_in_spite_of_its_timeout(name: str) -> None:
 
 @task(timeout=0.3, max_attempts=1)
 async def blocks_the_event_loop(name: str) -> None:
-    await arecord(name, "began")
+    print_start(name)
     time.sleep(3600)  # noqa: ASYNC251
 
 

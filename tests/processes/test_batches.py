@@ -11,7 +11,7 @@ import pytest
 
 from django_pgbus import Batch, enqueue_many
 from tests.processes import tasks
-from tests.processes.harness import execute, runs, until, value
+from tests.processes.harness import execute, runs, signal_if_there, until, value
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
@@ -56,7 +56,7 @@ def test_batches_end_once_though_processes_are_killed(runworker):
     for _ in range(6):
         time.sleep(chance.uniform(0.05, 0.3))
         if children := worker.children():
-            os.kill(chance.choice(children), signal.SIGKILL)
+            signal_if_there(chance.choice(children), signal.SIGKILL)
     until(lambda: value("SELECT count(*) FROM pgbus_batches WHERE finished_at IS NULL") == 0, 60)
     until(lambda: len(called()) == 300, 60)
     assert set(called().values()) == {1}

@@ -81,11 +81,13 @@ def test_a_burst_runs_what_its_jobs_enqueue_whether_or_not_somebody_is_woken(run
     assert count("pgbus_messages") == 0
 
 
-def test_a_burst_stops_when_asked(runworker):
-    worker = runworker("--burst", "--threads=1")
-    tasks.holds.enqueue("long", 2)
+def test_a_burst_stops_when_asked(runworker, holding):
+    tasks.holds.enqueue("long", 0)
     enqueue_many(tasks.note, [(("note",), {})] * 20)
-    until(lambda: runs("long", "began"))
-    assert worker.stop() == 0
+    with holding("long"):
+        worker = runworker("--burst", "--threads=1", logs_drain=True)
+        until(lambda: runs("long", "began"))
+        worker.drain()
+    assert worker.wait() == 0
     assert runs("long") == 2
     assert count("pgbus_messages") == 20

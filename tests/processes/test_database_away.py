@@ -39,20 +39,23 @@ def lost(worker: RunWorker) -> list[str]:
     return [line.partition(" The ")[2].partition(" lost")[0] for line in lines]
 
 
-def test_an_outage_is_said_once_survived_and_over_two_seconds_after_the_database_is_back(server, runworker_there):
-    worker = runworker_there("--threads=2", pgbus={"VISIBILITY_TIMEOUT": 30})
+def test_an_outage_is_said_once_survived_and_over_two_seconds_after_the_database_is_back(
+    server, runworker_there, holding
+):
+    worker = runworker_there("--threads=2", pgbus={"VISIBILITY_TIMEOUT": 30}, keeps_buffer=True)
     (child,) = worker.ready()
     warm_up()
-    long = [tasks.holds.enqueue("long", AWAY + 3), tasks.holds.enqueue("long", AWAY + 3)]
-    until(lambda: runs("long", "began") == 2)
-    short = enqueue_many(tasks.note, [(("short",), {})] * 30)
-    until(lambda: value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL") > 2)
-    server.stop()
-    time.sleep(AWAY)  # no proof: the length of the outage
-    assert worker.children() == [child]
-    answered = server.start()
+    with holding("long"):
+        long = [tasks.holds.enqueue("long", 0), tasks.holds.enqueue("long", 0)]
+        until(lambda: runs("long", "began") == 2)
+        short = enqueue_many(tasks.note, [(("short",), {})] * 30)
+        until(lambda: value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL") > 2)
+        server.stop()
+        time.sleep(AWAY)  # no proof: the length of the outage
+        assert worker.children() == [child]
+        answered = server.start()
 
-    late = tasks.note.using(priority=100).enqueue("late")  # the threads are busy
+        late = tasks.note.using(priority=100).enqueue("late")  # the threads are busy
     until(lambda: all(is_archived(job.id) for job in [late, *long, *short]))
     # Nothing lost, nothing twice, and no attempt for what the outage did.
     assert (runs("long", "began"), runs("long", "ended"), runs("short"), runs("late")) == (2, 2, 30, 1)
@@ -158,16 +161,17 @@ def test_a_lost_listening_session_is_replaced_and_what_was_missed_is_looked_for(
 
 
 @COMMITTED
-def test_all_sessions_of_a_worker_may_be_ended_at_once_and_again(runworker):
+def test_all_sessions_of_a_worker_may_be_ended_at_once_and_again(runworker, holding):
     worker = runworker("--processes=2", "--threads=2", pgbus={"VISIBILITY_TIMEOUT": 30})
     children = worker.ready(2)
-    long = tasks.holds.enqueue("long", 5)
-    until(lambda: runs("long", "began"))
-    total = 0
-    for _ in range(5):
-        jobs = enqueue_many(tasks.reads, [((n,), {}) for n in range(50)])
-        total += terminate()
-    until(lambda: all(is_archived(job.id) for job in jobs))
+    with holding("long"):
+        long = tasks.holds.enqueue("long", 0)
+        until(lambda: runs("long", "began"))
+        total = 0
+        for _ in range(5):
+            jobs = enqueue_many(tasks.reads, [((n,), {}) for n in range(50)])
+            total += terminate()
+        until(lambda: all(is_archived(job.id) for job in jobs))
     until(lambda: is_archived(long.id))
     until(lambda: count("pgbus_messages") == count("pgbus_delayed") == 0)
     attempts = execute("SELECT attempts, count(*) FROM pgbus_archive GROUP BY 1 ORDER BY 1")

@@ -15,7 +15,7 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import Handler, handlers
 from django_pgbus.tasks.policy import Policy
 from tests.processes import tasks
-from tests.processes.harness import count, execute, finished, runs, until, value
+from tests.processes.harness import count, execute, finished, runs, suspend, until, value
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
@@ -29,8 +29,8 @@ LEASE = 2
 def worker(runworker):
     """Start a worker that has the handlers, and wait until it works and has said which they are."""
 
-    def start(*arguments, processes=1, **said):
-        said.setdefault("pgbus", {"VISIBILITY_TIMEOUT": LEASE, "MAX_ATTEMPTS": 3, "BACKOFF_BASE": 0.1})
+    def start(*arguments, processes=1, lease=30, **said):
+        said.setdefault("pgbus", {"VISIBILITY_TIMEOUT": lease, "MAX_ATTEMPTS": 3, "BACKOFF_BASE": 0.1})
         started = runworker(*arguments, settings=SUBSCRIBERS, **said)
         started.ready(processes)
         until(lambda: len(execute("SELECT 1 FROM pgbus_subscriptions WHERE handler LIKE %s", f"{MODULE}.%")) == 6)
@@ -71,7 +71,7 @@ def claim(event):
 @pytest.mark.parametrize("topic", ["slow.sync", pytest.param("slow.async", marks=pytest.mark.slow)])
 def test_a_handler_three_times_as_long_as_its_lease_runs_once(topic, worker):
     """Its message is renewed, and its claim with it; a duplicate that comes meanwhile is skipped."""
-    w = worker("--threads=2", "--processes=2", processes=2)
+    w = worker("--threads=2", "--processes=2", processes=2, lease=LEASE)
     event = published(topic, name="slow", seconds=3 * LEASE)
     until(lambda: runs("slow", "began"))
     first = value("SELECT leased_until FROM pgbus_messages WHERE event_id = %s", event)
@@ -88,7 +88,7 @@ def test_a_handler_three_times_as_long_as_its_lease_runs_once(topic, worker):
 
 def test_a_run_whose_heart_stands_still_is_fenced_out_and_the_next_one_completes(worker):
     """No beat tells the old one: it goes on, and ends nothing."""
-    w = worker("--threads=1", "--processes=2", processes=2)
+    w = worker("--threads=1", "--processes=2", processes=2, lease=LEASE)
     event = published("slow.sync", name="heartless", seconds=3 * LEASE, stops_the_heart=True)
     until(lambda: runs("heartless", "began") == 2)
     until(lambda: archived(event))
@@ -102,12 +102,13 @@ def test_a_run_whose_heart_stands_still_is_fenced_out_and_the_next_one_completes
     assert value("SELECT count(*) FROM pgbus_messages") == 0
 
 
-def test_a_run_in_a_process_that_stands_still_is_fenced_out_and_the_next_one_completes(worker):
-    first = worker("--worker-id=first")
+def test_a_run_in_a_process_that_stands_still_is_fenced_out_and_the_next_one_completes(worker, holding):
+    first = worker("--worker-id=first", lease=LEASE)
     (child,) = first.ready()
-    event = published("slow.sync", name="suspended", seconds=1.0)
-    until(lambda: runs("suspended", "began"))
-    os.kill(child, signal.SIGSTOP)
+    with holding("suspended"):
+        event = published("slow.sync", name="suspended", seconds=1.0)
+        until(lambda: runs("suspended", "began"))
+        suspend(child)
     second = worker("--worker-id=second")
     until(lambda: archived(event))
     assert claim(event)[1]

@@ -10,6 +10,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import enqueue_many
+from django_pgbus.tasks import lifecycle
 from tests.processes import tasks
 from tests.processes.harness import (
     alive,
@@ -20,6 +21,7 @@ from tests.processes.harness import (
     is_archived,
     row,
     runs,
+    suspend,
     until,
     value,
     when,
@@ -45,6 +47,7 @@ def test_what_a_killed_process_held_is_back_at_once_and_the_process_is_replaced(
     os.kill(child, signal.SIGSTOP)  # it might hand back what it buffers; behind a long job it does so soon
     ids = [int(result.id) for result in behind]
     held = 1 + value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL AND id = ANY(%s)", ids)
+    lifecycle.pause_queue("default")  # The replacement must not claim the job before the test has read its row.
     os.kill(child, signal.SIGKILL)
     began = time.monotonic()
     until(lambda: row(long.id)["suspect"], 10)
@@ -54,6 +57,7 @@ def test_what_a_killed_process_held_is_back_at_once_and_the_process_is_replaced(
 
     back = row(long.id)
     assert (back["attempts"], "WorkerLost" in (back["errors"] or "")) == (1, True)
+    lifecycle.resume_queue("default")
     (replacement,) = worker.ready()
     assert replacement != child
     until(lambda: execute("SELECT count(*) FROM pgbus_archive WHERE id = ANY(%s)", ids)[0][0] == 20)
@@ -109,11 +113,11 @@ def test_when_everything_is_killed_the_jobs_run_again_after_the_lease(runworker)
     until(lambda: runs("long", "began") == 2)
     # A beat has said that they run: what only the dead process knew is lost with it.
     until(lambda: all(row(job.id)["started"] for job in jobs))
-    os.kill(child, signal.SIGSTOP)  # it must not see that its supervisor is gone
+    suspend(worker.pid)  # It must not see that its process is gone.
+    os.kill(child, signal.SIGKILL)
     os.kill(worker.pid, signal.SIGKILL)
     worker.wait()
     killed = database_time()
-    os.kill(child, signal.SIGKILL)
     second = runworker("--threads=2", pgbus=pgbus)
     until(lambda: all(is_archived(job.id) for job in jobs))
     again = when("long", "began", "max") - killed

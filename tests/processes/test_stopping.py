@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import time
 
 import pytest
+from django.db import transaction
 
 from django_pgbus import enqueue_many
 from tests.processes import tasks
 from tests.processes.harness import (
-    alive,
     archived,
     count,
     execute,
     is_archived,
     row,
     runs,
+    signal_if_there,
     until,
     value,
     when,
@@ -26,24 +26,29 @@ from tests.processes.harness import (
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
+def leased() -> int:
+    return value("SELECT count(*) FROM pgbus_messages WHERE leased_until IS NOT NULL")
+
+
 def warm_up(number: int = 20) -> None:
     """Let a worker learn that jobs are short, so that it buffers."""
     enqueue_many(tasks.nothing, [((n,), {}) for n in range(number)])
     until(lambda: count("pgbus_archive") == number)
 
 
-def test_a_running_job_finishes_and_what_was_buffered_goes_back_without_an_attempt(runworker):
-    worker = runworker("--threads=1")
+def test_a_running_job_finishes_and_what_was_buffered_goes_back_without_an_attempt(runworker, holding):
+    worker = runworker("--threads=1", keeps_buffer=True)
     worker.ready()
     warm_up()
-    # One transaction: claimed together, the long one first.
-    from django.db import transaction
+    with holding("long"):
+        with transaction.atomic():  # They are claimed together, the long one first.
+            long = tasks.holds.enqueue("long", 0)
+            behind = enqueue_many(tasks.note, [(("behind",), {})] * 20)
+        until(lambda: runs("long", "began") and leased() == 21)
+        worker.send(signal.SIGTERM)
+        until(lambda: leased() == 1)
 
-    with transaction.atomic():
-        long = tasks.holds.enqueue("long", 1.5)
-        behind = enqueue_many(tasks.note, [(("behind",), {})] * 20)
-    until(lambda: runs("long", "began") and value("SELECT max(delivery) FROM pgbus_messages WHERE attempts < 2") > 0)
-    assert worker.stop() == 0
+    assert worker.wait() == 0
 
     assert archived(long.id) == {"delivery": 1, "attempts": 1, "result": "null"}
     assert runs("long") == 2
@@ -57,12 +62,13 @@ def test_a_running_job_finishes_and_what_was_buffered_goes_back_without_an_attem
     print("deliveries of what was buffered:", sorted(delivery for delivery, *_ in left))
 
 
-def test_a_sync_job_that_ignores_the_grace_goes_back_once_its_process_is_gone(runworker):
+def test_a_sync_job_that_ignores_the_grace_goes_back_once_its_process_is_gone(runworker, holding):
     worker = runworker("--threads=1", "--grace=0.5")
     worker.ready()
-    job = tasks.ticks.enqueue("stubborn", 6)
-    until(lambda: runs("stubborn", "lives") > 5)
-    assert worker.stop() == 0
+    with holding("stubborn"):
+        job = tasks.ticks.enqueue("stubborn", 0)
+        until(lambda: runs("stubborn", "lives") > 5)
+        assert worker.stop() == 0
 
     back = row(job.id)
     last_sign = when("stubborn", "lives", "max")
@@ -121,17 +127,17 @@ def test_the_second_signal_ends_at_once(runworker):
     assert row(jobs[0].id)["ready_at"] > when("stubborn", "lives", "max")
 
 
-def test_a_signal_that_reaches_all_processes_is_one_demand(runworker):
+def test_a_signal_that_reaches_all_processes_is_one_demand(runworker, holding):
     worker = runworker("--processes=2", "--threads=1", "--grace=60")
     children = worker.ready(2)
-    job = tasks.holds.enqueue("long", 2)
-    until(lambda: runs("long", "began"))
-    for pid in [worker.pid, *children]:
-        os.kill(pid, signal.SIGTERM)
-    worker.until_logged("Stopping (drain)")
-    for pid in children:
-        if alive(pid):
-            os.kill(pid, signal.SIGINT)
+    with holding("long"):
+        job = tasks.holds.enqueue("long", 2)  # long enough for a process that wrongly stops at once to end it
+        until(lambda: runs("long", "began"))
+        for pid in [worker.pid, *children]:
+            signal_if_there(pid, signal.SIGTERM)
+        worker.until_logged("Stopping (drain)")
+        for pid in children:
+            signal_if_there(pid, signal.SIGINT)
     assert worker.wait() == 0
     assert archived(job.id)["attempts"] == 1
     assert runs("long") == 2

@@ -10,7 +10,7 @@ import pytest
 
 from django_pgbus import Stream
 from django_pgbus.streams import groups, logs
-from tests.processes.harness import alive, database_time, execute, runs, until, value, when
+from tests.processes.harness import alive, database_time, execute, runs, suspend, until, value, when
 from tests.settings import WORKER_APPS
 from tests.streams.following import empty_registries
 
@@ -130,22 +130,24 @@ def test_the_ranges_of_a_worker_that_is_killed_as_a_whole_are_handled_when_their
     until(lambda: began(5))
     victims = [first.pid, *first.children()]
     at = database_time()
-    for pid in victims:
+    suspend(first.pid)  # It must not see that its process is gone.
+    for pid in reversed(victims):
         os.kill(pid, signal.SIGKILL)
     first.process.wait()
     until(lambda: not any(alive(pid) for pid in victims))
+    expires = float(value("SELECT extract(epoch FROM min(until)) FROM pgbus_stream_leases"))
     second = follow("*/entries", "--worker-id=second", lease=lease)
     done_with(10)
     assert ended(10) == [2, 2, 2, 2, 1, 1, 1, 1, 1, 1]
     waited = when("step 5", "began", "max") - at
     print(f"begun again {waited:.2f} s after the kill, the lease is {lease} s")
-    assert waited > lease / 2, "somebody handled a range whose lease was valid"
+    assert when("step 5", "began", "max") > expires > at, "somebody handled a range whose lease was valid"
     assert second.stop() == 0
 
 
 @COMMITTED
 def test_a_range_that_kills_its_processes_is_taken_apart_and_only_the_entry_that_does_it_dies(follow):
-    worker = follow("*/entries", processes=2)
+    worker = follow("*/entries", processes=2, lease=15)
     appended(12, n6={"kills": True})
     until(lambda: failed() == [(6, "dead", 3)], 100)
     done_with(12)
@@ -159,11 +161,14 @@ def test_a_range_that_kills_its_processes_is_taken_apart_and_only_the_entry_that
 
 
 @COMMITTED
-def test_sigterm_lets_the_entry_end_and_hands_back_the_rest_of_its_range(follow):
-    first = follow("*/entries", lease=60)
-    appended(10, n4={"seconds": 1.0})
-    until(lambda: began(4))
-    assert first.stop() == 0
+def test_sigterm_lets_the_entry_end_and_hands_back_the_rest_of_its_range(follow, holding):
+    first = follow("*/entries", lease=60, logs_drain=True)
+    with holding("step 4"):
+        appended(10)
+        until(lambda: began(4))
+        first.drain()
+
+    assert first.wait() == 0
     assert ended(10) == [1, 1, 1, 1, 0, 0, 0, 0, 0, 0]
     assert leases() == [(4, 10, -1, True)]
     assert state() == (10, 4)
@@ -175,11 +180,14 @@ def test_sigterm_lets_the_entry_end_and_hands_back_the_rest_of_its_range(follow)
 
 
 @COMMITTED
-def test_sigterm_lets_the_batch_end(follow):
-    worker = follow("*/batches", lease=60)
-    appended(20, each={"seconds": 0.1})
-    until(lambda: began(3))
-    assert worker.stop() == 0
+def test_sigterm_lets_the_batch_end(follow, holding):
+    worker = follow("*/batches", lease=60, logs_drain=True)
+    with holding("step 3"):
+        appended(20)
+        until(lambda: began(3) and state("batches") == (20, 0))
+        worker.drain()
+
+    assert worker.wait() == 0
     assert ended(20) == [1] * 10 + [0] * 10
     # What was claimed ahead, and not begun, is anybody's.
     assert leases() == [(10, 20, -1, True)]
@@ -218,13 +226,15 @@ def test_a_handler_three_times_as_long_as_its_lease_keeps_it(group, follow):
 
 @COMMITTED
 @pytest.mark.parametrize("group", ["entries", "atomic"])
-def test_a_process_that_stands_still_loses_its_range_and_writes_nothing_afterwards(group, follow):
+def test_a_process_that_stands_still_loses_its_range_and_writes_nothing_afterwards(group, follow, holding):
     first = follow("*/" + group, "--worker-id=first")
     (child,) = first.children()
-    appended(3, n2={"seconds": 1.5})
-    until(lambda: began(2))
-    os.kill(child, signal.SIGSTOP)
-    second = follow("*/" + group, "--worker-id=second")
+    with holding("step 2"):
+        appended(3, n2={"seconds": 1.5})
+        until(lambda: began(2))
+        suspend(child)
+    second = follow("*/" + group, "--worker-id=second", lease=60)
+
     done_with(3, group)
     assert began(2) == 2
     os.kill(child, signal.SIGCONT)
@@ -242,7 +252,7 @@ def test_a_process_that_stands_still_loses_its_range_and_writes_nothing_afterwar
 
 @COMMITTED
 def test_timeout_ends_an_entry(follow):
-    worker = follow("*/limited")
+    worker = follow("*/limited", lease=15)
     appended(4, n2={"seconds": 60})
     until(lambda: failed() == [(2, "dead", 2)])
     done_with(4, "limited")
@@ -253,7 +263,7 @@ def test_timeout_ends_an_entry(follow):
 
 @COMMITTED
 def test_an_entry_that_does_not_end_at_its_timeout_ends_its_process_and_dies_at_last(follow):
-    worker = follow("*/limited", processes=2, hard_margin=0.5)
+    worker = follow("*/limited", processes=2, lease=15, hard_margin=0.5)
     appended(4, n2={"seconds": 60, "stubborn": True})
     until(lambda: failed() == [(2, "dead", 2)], 100)
     done_with(4, "limited")
@@ -291,7 +301,7 @@ def test_the_database_restarts_in_the_middle(group, server, runworker_there):
 
 @COMMITTED
 def test_two_processes_share_a_group(follow):
-    worker = follow("*/entries", processes=2)
+    worker = follow("*/entries", processes=2, lease=60)
     for part in range(8):
         appended(100, name=f"part{part}", each={"seconds": 0.002})
     done_with(800)

@@ -16,6 +16,7 @@ from tests.processes.harness import (
     finished,
     is_archived,
     runs,
+    suspend,
     until,
     value,
 )
@@ -23,13 +24,14 @@ from tests.processes.harness import (
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
-def test_what_a_suspended_process_held_is_taken_over_and_its_own_results_are_refused(runworker):
+def test_what_a_suspended_process_held_is_taken_over_and_its_own_results_are_refused(runworker, holding):
     pgbus = {"VISIBILITY_TIMEOUT": 3}
     first = runworker("--threads=2", "--worker-id=first", pgbus=pgbus)
     (child,) = first.ready()
-    jobs = [tasks.names_its_process.enqueue("sync", 1.5), tasks.anames_its_process.enqueue("async", 1.5)]
-    until(lambda: runs("sync", "began") and runs("async", "began"))
-    os.kill(child, signal.SIGSTOP)
+    with holding("sync", "async"):
+        jobs = [tasks.names_its_process.enqueue("sync", 1.5), tasks.anames_its_process.enqueue("async", 1.5)]
+        until(lambda: runs("sync", "began") and runs("async", "began"))
+        suspend(child)
     second = runworker("--threads=2", "--worker-id=second", pgbus=pgbus)
     (other,) = second.ready()
     until(lambda: runs("sync", "began") == 2 and runs("async", "began") == 2)
@@ -58,7 +60,7 @@ RUNNING = """
 """
 
 
-def test_a_limited_run_that_comes_back_from_a_suspension_is_fenced_out_and_the_limit_is_one_again(runworker):
+def test_a_limited_run_that_comes_back_from_a_suspension_is_fenced_out_and_the_limit_is_one_again(runworker, holding):
     """
     `to=1`, and its holder stands still for longer than lease and slot: another takes its place, alone.
 
@@ -67,9 +69,10 @@ def test_a_limited_run_that_comes_back_from_a_suspension_is_fenced_out_and_the_l
     pgbus = {"VISIBILITY_TIMEOUT": 3}
     first = runworker("--threads=4", "--worker-id=first", pgbus=pgbus)
     (child,) = first.ready()
-    held = tasks.holds_alone.enqueue("alone", 1.0)
-    until(lambda: runs("alone", "began") == 1)
-    os.kill(child, signal.SIGSTOP)
+    with holding("alone"):
+        held = tasks.holds_alone.enqueue("alone", 1.0)
+        until(lambda: runs("alone", "began") == 1)
+        suspend(child)
     others = [tasks.holds_alone.enqueue("alone", 1.0) for _ in range(2)]
     second = runworker("--threads=4", "--worker-id=second", pgbus=pgbus)
     (other,) = second.ready()
@@ -109,6 +112,6 @@ def test_a_worker_whose_row_was_deleted_is_there_again_with_its_next_beat(runwor
     worker = runworker(pgbus={"VISIBILITY_TIMEOUT": 3})
     worker.ready()
     execute("DELETE FROM pgbus_workers")
-    until(lambda: count("pgbus_workers") == 1, 5)
+    until(lambda: count("pgbus_workers") == 1)
     assert worker.stop() == 0
     assert count("pgbus_workers") == 0

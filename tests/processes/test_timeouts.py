@@ -36,7 +36,7 @@ def test_a_job_that_does_not_stop_is_ended_with_its_process_and_the_others_go_ba
     reported("neighbour")
     endless = task.enqueue("endless")
     until(lambda: is_dead(endless.id))
-    assert runs("endless", "began") == 1
+    assert worker.log.count("endless began") == 1
     letter = dead(endless.id)
     assert (letter["attempts"], [error["exception"] for error in letter["errors"]]) == (1, [TIMEOUT])
 

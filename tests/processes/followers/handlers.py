@@ -16,7 +16,7 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus import Stream, consume
-from tests.processes.tasks import arecord, record, value_of
+from tests.processes.tasks import arecord, record, sleep, value_of
 
 Stream("steps")
 
@@ -51,6 +51,7 @@ def step(entry: Any) -> None:
         deadline = time.monotonic() + payload.get("seconds", 0)
         while (left := deadline - time.monotonic()) > 0:
             time.sleep(left if payload.get("stubborn") else min(left, 0.05))
+    sleep(name, 0)
     if payload.get("fails"):
         raise ValueError("it fails")
     record(name, "ended")
@@ -77,7 +78,7 @@ def atomic(entries: Any) -> None:
     for entry in entries:
         apart(name_of(entry), "began")
         record(name_of(entry), "effect")
-        time.sleep(entry.payload.get("seconds", 0))
+        sleep(name_of(entry), entry.payload.get("seconds", 0))
 
 
 @consume("steps", group="asleep")

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from typing import Any
 
 from django.db import connections
 
 from django_pgbus import subscribe
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
-from tests.processes.tasks import arecord, record, value_of
+from tests.processes.tasks import arecord, record, sleep, value_of
 
 
 def at_once(exception: BaseException, event: Any) -> float:
@@ -28,7 +27,7 @@ def slow(event: Any) -> None:
     record(name, "began")
     if first and event.payload.get("stops_the_heart"):
         HeartbeatLoop.work = heart_stands_still  # type: ignore[method-assign]
-    time.sleep(event.payload["seconds"] if first else 0)
+    sleep(name, event.payload["seconds"] if first else 0)
     connections.close_all()
     record(name, "ended")
 
