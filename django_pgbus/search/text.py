@@ -1,0 +1,130 @@
+"""
+Decide whether a job contains the search text.
+
+The decision is made here, on masked values, and never by SQL. `Matcher.pattern` lets PostgreSQL skip the jobs that cannot
+match, but only for code that declares nothing sensitive. Every job of other code is fetched and masked whatever the text
+is, so the work that a search does, and therefore how far it gets in its time, does not depend on a secret.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+from uuid import UUID
+
+from django_pgbus.postgres.encoding import first_missing
+from django_pgbus.search.masking import Codes, arguments_of, masked_payload
+from django_pgbus.tasks import constraints
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.redaction.scrubbing import Scrubber
+from django_pgbus.tasks.redaction.secret_keys import masked_key
+from django_pgbus.tasks.results import parsed_id
+
+MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
+MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
+TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
+
+# A stack frame with its source lines, or a traceback's heading. Line numbers and `*args` would match almost every job.
+_FRAMES: Final = re.compile(
+    r'^([ |]*)  File ".*", line \d+.*(?:\n\1    .*)*|^[ |+]*(?:Exception Group )?Traceback \(most recent call last\):$',
+    re.MULTILINE,
+)
+_UUID_WITHOUT_HYPHENS: Final = re.compile(r"[0-9a-fA-F]{32}")
+
+
+class Matcher:
+    """A search text. `id` is the job id that it spells, if any, and `pattern` the regular expression for SQL."""
+
+    def __init__(self, text: str) -> None:
+        forms = [text, str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else [text]
+        self.id = parsed_id(text.removeprefix("#"))
+        self.pattern = "|".join("".join(map(_as_stored, form[:MAX_PRESELECTED_CHARACTERS])) for form in forms)
+        self.codes = Codes()
+        self._search = re.compile("|".join("".join(map(_in_any_case, form)) for form in forms)).search
+        self._reads_event_id = len(text) >= MIN_EVENT_ID_PART
+
+    def matches(self, job: Any) -> bool:
+        """Return whether a row of `sql.CANDIDATES` contains the text."""
+        return job.id == self.id or any(map(self._search, self._texts(job)))
+
+    def _texts(self, job: Any) -> Iterator[str]:
+        """Yield the searchable strings of a job, masked."""
+        code = self.codes.of(job.task, job.topic, job.event_id)
+        yield from (job.task, job.topic or "")
+        if job.event_id is not None and self._reads_event_id:
+            yield str(job.event_id)
+        attempts = _attempts(job.errors)
+        yield from (str(attempt.get("exception") or "") for attempt in attempts)
+        shown = masked_payload(code, job.payload)
+        if shown is None and not code.plain:
+            return  # The secrets are unknown, and the keys and error messages may quote them.
+        secrets = [] if shown is None else shown.secrets
+        if shown is not None:
+            yield from _strings(list(arguments_of(code, shown)))
+            if code.kind == "handler":
+                headers = shown.document["headers"]
+                yield from _strings([headers[name] for name in headers if name.lower() not in TRACE_HEADERS])
+        bound = constraints.readable(job.constraints)
+        keys = {part.name or part.key for part in (bound.unique, bound.limit, bound.rate) if part}
+        yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
+        if attempts:
+            scrub = Scrubber(secrets)
+            # Mask before removing the frames: a secret of several lines may itself look like one.
+            yield from (_FRAMES.sub("", scrub(str(attempt.get("traceback") or ""))) for attempt in attempts)
+
+
+def _attempts(errors: str | None) -> list[dict[str, Any]]:
+    try:
+        entries = json.loads(errors) if errors else None
+    except (ValueError, RecursionError):
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+
+
+def _strings(pending: list[Any]) -> Iterator[str]:
+    """Yield the values and dict keys in decoded JSON, and `key=value` as a preview shows it."""
+    while pending:
+        match value := pending.pop():
+            case list():
+                pending += value
+            case dict():
+                pending += value.values()
+                for key, inner in value.items():
+                    yield key if inner is MASK or isinstance(inner, (list, dict)) else f"{key}={_scalar(inner)}"
+                    if isinstance(inner, str) and inner is not MASK:
+                        yield f'{key}="{inner}"'
+            case _ if value is not MASK:
+                yield _scalar(value)
+
+
+def _scalar(value: Any) -> str:
+    return value if isinstance(value, str) else str(value) if type(value) is int else json.dumps(value)
+
+
+def _cases(character: str) -> list[str]:
+    cases = {character, character.lower(), character.upper(), character.upper().lower()}
+    return sorted(case for case in cases if len(case) == 1)
+
+
+def _in_any_case(character: str) -> str:
+    return f"[{''.join(map(re.escape, _cases(character)))}]"
+
+
+def _as_stored(character: str) -> str:
+    """
+    Return a PostgreSQL regular expression for a character in any case, as plain text or inside a JSON string.
+
+    The cases are spelled out, because the database's own case folding depends on its locale.
+    """
+    if character < " ":
+        return ".{1,6}"
+    if character == "=":
+        return '(?:=|"[[:space:]]*:[[:space:]]*"?)'
+    if character in '"\\/':
+        return f"\\\\?\\{character}"
+    if character.isascii():
+        return f"[{character.lower()}{character.upper()}]" if character.isalnum() else f"\\{character}"
+    cases = [case for case in _cases(character) if first_missing(case) is None]
+    return f"(?:{'|'.join(cases)})" if cases else ".*"

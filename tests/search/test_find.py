@@ -1,0 +1,241 @@
+"""Searching jobs by text and by exact filters, in every state."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from decimal import Decimal
+from uuid import UUID, uuid4
+
+import pytest
+from django.utils import timezone
+
+from django_pgbus.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time, scan
+from django_pgbus.tasks import payload
+from tests.admin import rows
+
+pytestmark = pytest.mark.django_db
+
+MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
+NOOP = "tests.jobs.noop"
+ORDER = UUID("0192b3f4-aaaa-7000-8000-0123456789ab")
+
+
+def job(*args, make=rows.a_message, **kwargs):
+    return make(task=NOOP, payload=payload.encode(args, kwargs))
+
+
+def ids(limit=50, seconds=60, **conditions):
+    """Return the ids of all pages, after checking that `count()` and `matching_ids()` agree with them."""
+    filter, found, cursor = JobFilter(**conditions), [], ""
+    while True:
+        page = find(filter, cursor=cursor, limit=limit, seconds=seconds)
+        assert len(page.jobs) <= limit
+        found += [one.id for one in page.jobs]
+        if not page.cursor:
+            break
+        assert page.cursor != cursor
+        cursor = page.cursor
+    assert [id for batch in matching_ids(filter) for id in batch] == sorted(found, reverse=True)
+    assert count(filter, seconds=60) == Count(len(found))
+    return found
+
+
+@pytest.fixture
+def small_steps(monkeypatch):
+    """Make every step cover two jobs, so that all but the first go through the preselection in SQL."""
+    for name in ("FIRST_STEP_ROWS", "MAX_STEP_ROWS", "MIN_STEP_ROWS"):
+        monkeypatch.setattr(scan, name, 2)
+
+
+@pytest.mark.parametrize("limit", [1, 5, 50])
+def test_a_number_finds_the_job_with_that_id_first_and_then_the_arguments(limit):
+    exact = rows.a_message(id=987_654_321_042, task=NOOP, payload=payload.encode([987_654_321_042], {}))
+    newer = rows.a_message(id=exact.pk + 1, task=NOOP, payload=exact.payload)
+    made = [job(value, make=make).pk for make in MAKERS for value in (exact.pk, f"order-{exact.pk}")]
+    job("other")
+    assert ids(text=str(exact.pk), limit=limit) == [exact.pk, newer.pk, *reversed(made)]
+    assert ids(text=str(exact.pk), states=["dead"]) == made[:-3:-1]
+
+
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize(
+    ("value", "searched"),
+    [
+        ("Müller", "MÜLL"),
+        ("ПРИВЕТ 東京 🎉", "привет 東京 🎉"),
+        ('say "hi" it\'s', '"hi" it\'s'),
+        ("C:\\temp\\new", "c:\\temp\\n"),
+        ("two\nlines", "two\nli"),
+        ("100%_[a](b)*^$", "%_[a](b)*^$"),
+        (ORDER, str(ORDER).upper()),
+        (ORDER, ORDER.hex),
+        (Decimal("19.90"), "19.90"),
+        ({"order_id": 77}, "order_id=77"),
+        ({"user": "ann"}, 'user="ann"'),
+        ("ab" * 300, "ab" * 300),
+    ],
+    ids=lambda value: ascii(value)[:20],
+)
+def test_values_are_found_as_they_were_passed(value, searched):
+    wanted = job(value)
+    job("other"), job("other")
+    assert ids(text=searched) == [wanted.pk]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_escaped_and_malformed_payloads_do_not_stop_a_search():
+    wanted = rows.a_message(task=NOOP, payload='{"args": ["M\\u00fcller", "\\u0000"], "kwargs": {}}')
+    for stored in ("7", "[]", '{"args": 1}', '"\\ud800"'):
+        rows.a_delayed(task=NOOP, payload=stored, errors=[{"failed_at": "2030-13-45T00:00:00+00:00"}])
+        rows.a_delayed(task=NOOP, payload=stored, errors="text")
+    assert ids(text="müller", since=parse_time("1d")) == [wanted.pk]
+
+
+@pytest.mark.parametrize("searched", ["args", "kwargs", "types", "uuid", "tenant", "[", '"', "4711", "most recent"])
+def test_the_structure_of_payloads_and_tracebacks_does_not_match(searched):
+    stored = payload.encode([ORDER], {})[:-1] + ',"context":{"tenant":"x"}}'
+    trace = 'Traceback (most recent call last):\n  File "a.py", line 4711, in f\n    f(*args)\nKeyError: no such row'
+    made = rows.a_dead_letter(id=10**12, task=NOOP, payload=stored, errors=[rows.error(traceback=trace)])
+    assert ids(text=searched) == []
+    assert ids(text="No such ROW") == [made.pk]
+
+
+def test_events_match_by_payload_topic_id_and_own_headers():
+    stored = '{"payload": {"order": "A-17"}, "headers": {"correlation_id": "req-x", "traceparent": "00-feed"}}'
+    made = rows.a_message(**{**rows.event(topic="orders.created"), "payload": stored, "event_id": ORDER})
+    for searched in ("a-17", "ORDERS.c", "req-x", str(ORDER)):
+        assert ids(text=searched) == [made.pk]
+    for searched in ("feed", "traceparent", "headers", "aaaa"):
+        assert ids(text=searched) == []
+
+
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize(("limit", "seconds"), [(1, 60), (5, 0), (12, 60)])
+def test_every_job_is_listed_once(limit, seconds):
+    made = [make(queue=queue) for queue in ("a", "ab") for make in MAKERS][::-1]
+    assert ids(limit, seconds) == [one.pk for one in made]
+    assert ids(limit, seconds, queue="a") == [one.pk for one in made if one.queue == "a"]
+
+
+@pytest.mark.parametrize(
+    ("nth", "state"), list(enumerate(["ready", "running", "delayed", "parked", "succeeded", "dead"]))
+)
+def test_one_state(nth, state):
+    made = [make() for make in MAKERS]
+    assert ids(states=[state]) == [made[nth].pk]
+
+
+def test_exact_filters_do_not_match_longer_names():
+    worker = uuid4()
+    wanted = rows.a_dead_letter(task="a.send", worker=worker, errors=[{"exception": "a.b.Error"}])
+    rows.a_dead_letter(task="a.send_more", errors=[{"exception": "a.b.Error"}, {"exception": "a.b.KeyError"}])
+    rows.a_message(worker=worker)  # It ran there before, and is now waiting.
+    for conditions in ({"task": "a.send"}, {"exception": "Error"}, {"exception": "a.b.Error"}, {"worker": str(worker)}):
+        assert ids(**conditions) == [wanted.pk]
+
+
+def test_a_period_applies_to_when_the_job_entered_its_state():
+    now = timezone.now()
+    made = {}
+    for hours in (1, 3, 5):
+        at = now - timedelta(hours=hours)
+        made[hours] = [
+            rows.a_message(ready_at=at).pk,
+            rows.a_running(claimed_at=at).pk,
+            rows.a_delayed(enqueued_at=at).pk,
+            rows.a_delayed(errors=[{"failed_at": at.isoformat()}]).pk,
+            rows.a_parked(parked_at=at).pk,
+            rows.an_archived(finished_at=at).pk,
+            rows.a_dead_letter(died_at=at).pk,
+        ][::-1]
+    assert ids(since=parse_time("2h")) == made[1]
+    assert ids(since=parse_time("4h"), until=parse_time("120m")) == made[3]
+    assert ids(until=parse_time((now - timedelta(hours=4)).isoformat())) == made[5]
+
+
+@pytest.mark.parametrize(("make", "column"), [(rows.an_archived, "finished_at"), (rows.a_dead_letter, "died_at")])
+def test_a_period_reads_only_its_own_rows_unless_there_are_too_many(make, column, monkeypatch):
+    recent = make()
+    for _ in range(5):
+        make(**{column: timezone.now() - timedelta(days=1)})
+    found = find(JobFilter(since=parse_time("1h")))
+    assert ([one.id for one in found.jobs], found.scanned, found.cursor) == ([recent.pk], 1, "")
+    monkeypatch.setattr(scan, "MAX_INDEXED_ROWS", 1)
+    found = find(JobFilter(since=parse_time("1h")))
+    assert ([one.id for one in found.jobs], found.scanned) == ([recent.pk], 6)
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_a_scan_of_a_period_survives_deleted_and_moved_jobs():
+    moves = rows.a_message()
+    letters = [rows.a_dead_letter() for _ in range(7)]
+    kept = [letter.pk for letter in letters[:3]]
+    running = scan.Scan(JobFilter(since=parse_time("1h")))
+    assert len(running.run(2, 60)) == 2
+    for letter in letters[3:5]:
+        letter.delete()
+    moved = rows.an_archived(id=moves.pk)
+    moves.delete()
+    assert running.run(50, 60) == [*kept[::-1], moved.pk]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_a_search_that_runs_out_of_time_says_what_it_covered():
+    made = [job("x") for _ in range(5)]
+    found = find(JobFilter(text="nowhere"), seconds=0)
+    made[3].refresh_from_db()
+    assert (found.jobs, found.scanned, found.cursor, found.covered_to) == ([], 2, str(made[3].pk), made[3].enqueued_at)
+    assert count(JobFilter(), seconds=0) == Count(2, more=True)
+
+
+def test_a_step_fetches_a_bounded_number_of_bytes(monkeypatch):
+    monkeypatch.setattr(scan, "MAX_FETCHED_BYTES", 1_500)
+    made = [job("z" * 1_000).pk for _ in range(5)]
+    assert find(JobFilter(text="zz"), seconds=0).scanned == 2
+    assert ids(text="zz") == made[::-1]
+
+
+@pytest.mark.parametrize(
+    "conditions",
+    [
+        {"states": "dead"},
+        {"states": ["gone"]},
+        {"text": "a\x00"},
+        {"task": "\ud800"},
+        {"queue": None},
+        {"text": "x" * 1_001},
+        {"worker": "w1"},
+        {"since": "1h"},
+        {"since": timezone.now(), "until": timezone.now() - timedelta(days=1)},
+    ],
+)
+def test_invalid_filters_are_rejected(conditions):
+    with pytest.raises(ValueError, match=r"."):
+        JobFilter(**conditions)
+
+
+def test_invalid_arguments_are_rejected_before_any_query(django_assert_num_queries):
+    with django_assert_num_queries(0):
+        for given in ("", "soon", "-1h", "99999999d", "2030-13-01", "0001-01-01T00:00+10:00"):
+            with pytest.raises(ValueError, match="Expected"):
+                parse_time(given)
+        for name, value in (("cursor", "x"), ("limit", 0), ("seconds", float("nan"))):
+            with pytest.raises(ValueError, match=name):
+                find(JobFilter(), **{name: value})
+
+
+def test_previews_are_one_masked_line_per_job(django_assert_num_queries):
+    made = [
+        job(42, user="Zoë\n\u202e", make=rows.an_archived),
+        rows.a_dead_letter(task="tests.jobs.login", payload=payload.encode(["ann"], {"token": "hunter2"})),
+        rows.a_delayed(task="gone.task", payload=payload.encode(["hunter2"], {})),
+        job("x" * 500),
+    ]
+    with django_assert_num_queries(1):
+        previews = argument_previews(made)
+    assert [previews[one.pk] for one in made] == [
+        '42, user="Zoë\\n\\u202e"',
+        '"ann", token=********',
+        "********",
+        f'"{"x" * 198}…',
+    ]
