@@ -24,8 +24,9 @@ from django_pgbus.events.models import Subscription
 from django_pgbus.models import BlockedExecution
 from django_pgbus.queues.models import Delayed, QueueState
 from django_pgbus.worker.models import Worker
+from tests.admin import rows
 from tests.jobs import noop
-from tests.worker.doctors import complaint, complaints, message, worker_row
+from tests.worker.doctors import complaint, complaints, findings, message, worker_row
 from tests.worker.doctors import healthy as healthy
 
 pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
@@ -304,3 +305,30 @@ def test_a_subscription_that_this_code_cannot_serve_is_named(healthy):
     found = complaint("events", "shop.handlers.gone")
     assert "shop.handlers.gone is subscribed, but does not exist in this code" in found.text
     assert "--unbind shop.handlers.gone" in found.remedy
+
+
+# --- dead letters and dead workers ---------------------------------------------------------------------
+
+
+def test_only_recent_dead_letters_are_a_warning(healthy):
+    rows.a_dead_letter(queue="mail", died_at=timezone.now() - timedelta(days=2))
+    (old,) = findings("dead letters")
+    rows.a_dead_letter(queue="mail")
+    (recent,) = findings("dead letters")
+
+    assert (old.grade, recent.grade) == (Grade.OK, Grade.WARN)
+    assert "1 in 'mail'" in old.text
+    assert "2 in 'mail'" in recent.text
+
+
+def test_dead_workers_and_dead_letters_do_not_change_the_exit_code(healthy, monkeypatch):
+    monkeypatch.setattr(settings, "RULES", ())  # The test server is not durable.
+    worker_row(name="gone", beat_at=timezone.now() - timedelta(minutes=2))
+    rows.a_dead_letter()
+    out = StringIO()
+    call_command("pgbus_doctor", "--json", stdout=out)
+
+    warned = {
+        (one["subject"], one["where"]) for one in json.loads(out.getvalue())["findings"] if one["grade"] == "warn"
+    }
+    assert {("heartbeats", "gone"), ("dead letters", "")} <= warned

@@ -1,4 +1,4 @@
-"""The checks of `pgbus_doctor` that waiting jobs have a worker and that their code can be imported."""
+"""The checks of `pgbus_doctor` on workers, waiting jobs, their code, and dead letters."""
 
 from __future__ import annotations
 
@@ -10,12 +10,16 @@ import django_pgbus
 from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.events import subscriptions
+from django_pgbus.queues import stats as queue_stats
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
+from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
+from django_pgbus.worker.stats import Health
 
 MAX_BACKLOG_COUNT: Final = 10_000
 # How many of each job table's oldest rows are checked for tasks that cannot be imported.
 TASK_SAMPLE_ROWS: Final = 10_000
+RECENT_SECONDS: Final = 3600.0  # Dead letters are a warning for this long, as on the admin's overview.
 MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
 
 
@@ -49,6 +53,25 @@ def workers() -> Findings:
         )
     if not polling_only and not mixed:
         yield Finding(Grade.OK, "workers", f"{len(running)} running{f', all of version {min(names)}' if names else ''}")
+
+
+def heartbeats() -> Findings:
+    """Warn of workers that stopped without shutting down. `queues()` fails if that leaves jobs without a worker."""
+    dead = [worker for worker in worker_stats.workers() if worker.health is Health.SILENT]
+    if not dead:
+        yield Finding(Grade.OK, "heartbeats", "no worker is unresponsive")
+        return
+    names = [
+        f"{worker.name} (process {worker.pid} on {worker.host}, {worker.silent_for:,.0f} s ago)" for worker in dead
+    ]
+    yield Finding(
+        Grade.WARN,
+        "heartbeats",
+        f"{len(dead)} worker(s) stopped sending heartbeats: {_abbreviated_list(names)}",
+        "Check whether the process was killed, hangs or lost its database connection. Running workers requeue its jobs, "
+        "and remove it from the list after an hour.",
+        dead[0].name,
+    )
 
 
 # --- queues -------------------------------------------------------------------------------------------
@@ -95,6 +118,22 @@ def queues() -> Findings:
             )
     if running or not backlogs:
         yield Finding(Grade.OK, "queues", f"{len(running)} running worker(s), serving {served} queue(s) with jobs")
+
+
+def dead_letters() -> Findings:
+    """Count the dead letters, and warn of recent ones. They never fail the check, because they keep no job from running."""
+    found = sorted((queue for queue in queue_stats.queues() if queue.dead), key=lambda queue: -queue.dead.number)
+    if not found:
+        yield Finding(Grade.OK, "dead letters", "none")
+        return
+    recent = queue_stats.recent_dead_letters(RECENT_SECONDS)
+    by_queue = _abbreviated_list([f"{queue.dead} in {queue.name!r}" for queue in found])
+    text = f"{queue_stats.totals(found).dead} in total ({by_queue}), {recent if recent else 'none'} from the last hour"
+    if recent:
+        remedy = "Read their errors on the admin's Dead letters page, fix the cause, then redrive or discard them."
+        yield Finding(Grade.WARN, "dead letters", text, remedy)
+    else:
+        yield Finding(Grade.OK, "dead letters", text)
 
 
 def _served(queue: str, queue_groups: Iterable[QueueGroupSpec]) -> bool:
