@@ -1,4 +1,4 @@
-"""The queues page: job counts and workers per queue, and the pause and resume actions."""
+"""The queues page: job counts and workers per queue, and the pause, resume and purge actions."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.queue_purge import PURGE_PERMISSIONS, handle_purge
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import InvalidQueue
@@ -79,6 +80,7 @@ class QueueAdmin(PgbusAdmin):
             path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
             path("<path:object_id>/pause/", wrap(self.pause_view), name=f"pgbus_{name}_pause"),
             path("<path:object_id>/resume/", wrap(self.resume_view), name=f"pgbus_{name}_resume"),
+            path("<path:object_id>/purge/", wrap(self.purge_view), name=f"pgbus_{name}_purge"),
             path("<path:object_id>/history/", wrap(self.history_view), name=f"pgbus_{name}_history"),
             path("<path:object_id>/change/", wrap(self.change_view), name=f"pgbus_{name}_change"),
         ]
@@ -87,6 +89,11 @@ class QueueAdmin(PgbusAdmin):
         """Return whether the user may pause and resume queues."""
         user: Any = request.user
         return self.has_view_permission(request) and user.has_perm(PAUSE_PERMISSION)
+
+    def has_purge_permission(self, request: HttpRequest) -> bool:
+        """Return whether the user may purge queues."""
+        user: Any = request.user
+        return self.has_view_permission(request) and user.has_perms(PURGE_PERMISSIONS)
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
@@ -99,6 +106,7 @@ class QueueAdmin(PgbusAdmin):
             "title": _("Queues"),
             "rows": [self._row(request, queue, workers, may_pause=may_pause) for queue in queues],
             "may_pause": may_pause,
+            "may_purge": self.has_purge_permission(request),
             "most": formatting.number(stats.MAX_QUEUES) if len(queues) >= stats.MAX_QUEUES else "",
         }
         return self.page(request, "queues.html", {**context, **(extra_context or {})})
@@ -123,6 +131,17 @@ class QueueAdmin(PgbusAdmin):
         """Show the confirmation page, or resume the queue once confirmed."""
         return self._handle_action(request, RESUME, _from_segment(object_id))
 
+    @with_statement_timeout
+    def purge_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        """Show the confirmation page, or discard the queue's ready and delayed jobs once confirmed."""
+        if not self.has_purge_permission(request):
+            raise PermissionDenied
+        try:
+            return handle_purge(self, request, _from_segment(object_id))
+        except InvalidQueue as error:
+            self.message_user(request, str(error), messages.ERROR)
+            return HttpResponseRedirect(self.url("changelist"))
+
     # --- the page -----------------------------------------------------------------------------------------
 
     def _row(
@@ -141,8 +160,9 @@ class QueueAdmin(PgbusAdmin):
                 {"text": formatting.number(serving), "url": ""},
             ],
             "switch": _action_for(queue).label,
-            "switch_url": self.url(_action_for(queue).name, _to_segment(queue.name)) if may_pause else "",
-            "history_url": self.url("history", _to_segment(queue.name)) if queue.paused else "",
+            "switch_url": self.url(_action_for(queue).name, to_segment(queue.name)) if may_pause else "",
+            "purge_url": self.url("purge", to_segment(queue.name)) if queue.ready or queue.delayed else "",
+            "history_url": self.url("history", to_segment(queue.name)) if queue.paused else "",
         }
 
     def _cell(self, request: HttpRequest, count: Count, model: Any, **query: str) -> dict[str, str]:
@@ -199,7 +219,8 @@ class QueueAdmin(PgbusAdmin):
         self.message_user(request, action.done % {"queue": formatting.printable(name)}, messages.SUCCESS)
 
 
-def _to_segment(name: str) -> str:
+def to_segment(name: str) -> str:
+    """Return the form of a queue name that is used in admin URLs."""
     return DOT_SEGMENTS.get(name) or str(quote(name))
 
 

@@ -8,7 +8,7 @@ the registered workers.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
@@ -23,7 +23,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
 from django_pgbus.worker import stats
 from django_pgbus.worker.config import parse_queues
-from django_pgbus.worker.stats import WorkerStats
+from django_pgbus.worker.stats import Health, WorkerStats
 
 Text = str | Promise
 
@@ -56,8 +56,36 @@ class SystemSnapshot:
 
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""
-        worker_id = str(worker or "")
-        return next((known.name for known in self.workers if str(known.id) == worker_id), worker_id)
+        known = self.worker(worker)
+        return known.name if known else str(worker or "")
+
+    def worker(self, id: UUID | str | None) -> WorkerStats | None:
+        """Return the worker with this id, or None if it is not registered."""
+        return next((known for known in self.workers if str(known.id) == str(id)), None)
+
+    def unserved(self, queues: Iterable[str]) -> list[str]:
+        """Return those of the queues that no running worker serves."""
+        return [queue for queue in queues if not stats.serving(queue, self.workers)]
+
+
+class LeasedJobRow(Protocol):
+    """The fields needed from a running job."""
+
+    @property
+    def queue(self) -> str:
+        """Return the name of the job's queue."""
+
+    @property
+    def discard_requested(self) -> bool:
+        """Return whether the job was cancelled or discarded while it was running."""
+
+    @property
+    def leased_until(self) -> datetime | None:
+        """Return when the job's lease expires."""
+
+    @property
+    def worker(self) -> UUID | None:
+        """Return the id of the worker that claimed the job."""
 
 
 class QueuedJobRow(Protocol):
@@ -97,12 +125,19 @@ LEASE_EXPIRED_UNSERVED: Final = _(
     "Worker %(worker)s stopped responding, and no other worker serves queue %(queue)s. The job will run again "
     "as soon as one does."
 )
+LEASE_EXPIRED_PAUSED: Final = _(
+    "Worker %(worker)s stopped responding, and queue %(queue)s is paused. The job will not run again until the pause ends."
+)
+HEARTBEAT_MISSED: Final = _(
+    "Worker %(worker)s stopped sending heartbeats, so the job may no longer be running. Unless its lease is renewed, "
+    "the job will be requeued."
+)
 LEASE_EXPIRED_DISCARDED: Final = _(
     "Worker %(worker)s stopped responding. The job will be discarded and will not run again."
 )
 DISCARD_REQUESTED: Final = _(
-    "Discard requested. Worker %(worker)s was asked to stop the job; if the job finishes without noticing, "
-    "it counts as succeeded."
+    "Discard requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "
+    "is_cancelled() or was cancelled with force. If the job finishes without noticing, it counts as succeeded."
 )
 RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
 PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until the pause ends.")
@@ -191,12 +226,7 @@ def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
 def describe_queued(job: QueuedJobRow, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a ready or running job."""
     if job.leased_until is not None:
-        names = {"worker": now.name_of(job.worker), "queue": job.queue}
-        if job.leased_until < now.pauses.now:
-            return _expired_lease_status(job, names, now)
-        if job.discard_requested:
-            return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
-        return DisplayStatus(kind=StatusKind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
+        return describe_running(job, now)
     if job.queue in now.pauses.queues:
         return DisplayStatus(kind=StatusKind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
     if unserved := _unserved_reason(job.queue, now):
@@ -206,6 +236,24 @@ def describe_queued(job: QueuedJobRow, now: SystemSnapshot) -> DisplayStatus:
     return DisplayStatus(
         kind=StatusKind.READY, state=_("ready"), reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER
     )
+
+
+def describe_running(job: LeasedJobRow, now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a job that a worker has claimed."""
+    names = {"worker": now.name_of(job.worker), "queue": job.queue}
+    if is_abandoned(job, now):
+        return _abandoned_status(job, names, now)
+    if job.discard_requested:
+        return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
+    return DisplayStatus(kind=StatusKind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
+
+
+def is_abandoned(job: LeasedJobRow, now: SystemSnapshot) -> bool:
+    """Return whether a claimed job's lease has expired or its worker is unresponsive, whichever happens first."""
+    if job.leased_until is None:
+        return False
+    worker = now.worker(job.worker)
+    return job.leased_until < now.pauses.now or (worker is not None and worker.health is Health.SILENT)
 
 
 def describe_delayed(job: DelayedJobRow, now: SystemSnapshot) -> DisplayStatus:
@@ -263,12 +311,17 @@ def runworker_command(queue: str, now: SystemSnapshot) -> str:
     return f"manage.py runworker --queues {shlex.quote(queue)}"
 
 
-def _expired_lease_status(job: QueuedJobRow, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a claimed job whose lease has expired."""
+def _abandoned_status(job: LeasedJobRow, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a claimed job whose worker stopped responding."""
     state = _("worker unresponsive")
     if job.discard_requested:
         return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_DISCARDED % names)
-    if not stats.serving(job.queue, now.workers):
+    if job.leased_until is not None and job.leased_until >= now.pauses.now:
+        # The worker may be alive: its supervisor renews the leases while a C call holds the GIL.
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=HEARTBEAT_MISSED % names)
+    if job.queue in now.pauses.queues:
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_PAUSED % names)
+    if now.unserved([job.queue]):
         command = runworker_command(job.queue, now)
         return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_UNSERVED % names, command=command)
     return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED % names)

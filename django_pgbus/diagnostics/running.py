@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 from uuid import UUID
 
-from django_pgbus.diagnostics import running_sql
+from django_pgbus.diagnostics import job_status, running_sql
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, Count
 
@@ -17,7 +18,7 @@ MAX_LISTED_JOBS: Final = 2_000  # over all workers; when it is reached, every wo
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunningJob:
-    """A leased job. `seconds` is the time since the claim. `job_status.describe_queued()` returns its status."""
+    """A leased job. `seconds` is the time since the claim. `job_status.describe_running()` returns its status."""
 
     id: int
     worker: UUID
@@ -53,3 +54,12 @@ def running_jobs(per_worker: int = MAX_JOBS_PER_WORKER) -> dict[UUID, WorkerJobs
         count, queues = Count(fields.pop("number"), len(ids) >= MAX_COUNT), tuple(fields.pop("queues"))
         found.setdefault(row.worker, WorkerJobs(jobs=[], count=count, queues=queues)).jobs.append(RunningJob(**fields))
     return found
+
+
+def abandoned_ids(ids: Collection[int]) -> frozenset[int]:
+    """Return those of the jobs that are held by an unresponsive worker, which cannot receive a request to stop them."""
+    if not ids:
+        return frozenset()
+    jobs = running_sql.BY_WORKER.rows(ids=sorted(ids), most=len(ids), limit=len(ids))
+    now = job_status.read_snapshot()
+    return frozenset(job.id for job in jobs if job_status.is_abandoned(job, now))

@@ -47,4 +47,5 @@ DECISIONS: Final = {
     ("semaphore", "discard_lock"): "discard_lock",
     ("queuestate", "pause"): "pause_queue",
     ("queuestate", "resume"): "pause_queue",
+    ("queuestate", "purge"): "discard_job",
 }

@@ -33,7 +33,7 @@ def test_health_is_said_in_words(admin_client: Client) -> None:
 
 
 def test_what_a_silent_worker_held_runs_elsewhere_only_if_there_is_one(admin_client: Client) -> None:
-    rows.a_worker(name="gone", beat_at=rows.now() - timedelta(minutes=2))
+    rows.a_running(rows.a_worker(name="gone", beat_at=rows.now() - timedelta(minutes=2)).id)
     (gone,) = admin_client.get(reverse(PAGE)).context["rows"]
     assert str(gone["detail"]).endswith("its jobs will be rerun once a worker is available")
     rows.a_worker(name="here")

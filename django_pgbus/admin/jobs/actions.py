@@ -12,6 +12,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
+from django_pgbus.diagnostics.running import abandoned_ids
 from django_pgbus.tasks import lifecycle
 
 # --- run now ------------------------------------------------------------------------------------------
@@ -136,14 +137,11 @@ HAND_BACK: Final = JobAction(
 
 def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     outcome = lifecycle.discard(ids)
+    abandoned, requested = abandoned_ids(outcome.marked), gettext("Discard requested while the job was running.")
     return [
         ActionOutcome(outcome.settled, gettext("Discarded."), _discarded_message),
-        ActionOutcome(
-            outcome.marked,
-            gettext("Discard requested while the job was running."),
-            _discard_requested_message,
-            messages.INFO,
-        ),
+        ActionOutcome(outcome.marked - abandoned, requested, _discard_requested_message, messages.INFO),
+        ActionOutcome(abandoned, requested, _abandoned_message, messages.INFO, "abandoned"),
         ActionOutcome(outcome.gone, "", _already_ended_message, messages.WARNING),
     ]
 
@@ -157,6 +155,15 @@ def _discard_requested_message(number: int) -> str:
     text = ngettext(
         "%(number)s job is running. Its worker was asked to stop it.",
         "%(number)s jobs are running. Their workers were asked to stop them.",
+        number,
+    )
+    return text % {"number": formatting.number(number)}
+
+
+def _abandoned_message(number: int) -> str:
+    text = ngettext(
+        "%(number)s job is held by an unresponsive worker. It will be discarded instead of running again.",
+        "%(number)s jobs are held by unresponsive workers. They will be discarded instead of running again.",
         number,
     )
     return text % {"number": formatting.number(number)}

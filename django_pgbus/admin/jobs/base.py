@@ -8,6 +8,7 @@ finished jobs and dead letters.
 from __future__ import annotations
 
 from typing import Any, ClassVar, Final
+from uuid import UUID
 
 from django.contrib import admin
 from django.contrib.admin.utils import quote
@@ -27,6 +28,7 @@ from django_pgbus.admin.jobs.timeline import timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
+from django_pgbus.worker.models import Worker
 
 MAX_DESCRIPTION_CHARACTERS: Final = 200
 
@@ -43,6 +45,7 @@ class BaseJobAdmin(JobListAdmin):
         if obj is not None:
             self.attach_display_data([obj])
             obj.batch_shown = self._batch(request, obj.batch_id)
+            obj.workers_url = self.link(request, Worker)
             obj.event_shown = self.event_link(request, obj.event_id)
         return obj
 
@@ -53,6 +56,7 @@ class BaseJobAdmin(JobListAdmin):
         context |= {
             "title": gettext("Job %(id)s") % {"id": job.pk},
             "subtitle": formatting.printable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
+            "pgbus_is_job": True,
             "pgbus_standing": job.standing,
             "pgbus_progress": progress_bar(job.pk, job.progress, job.standing),
             "pgbus_buttons": self.buttons(request, job.pk, job),
@@ -69,7 +73,7 @@ class BaseJobAdmin(JobListAdmin):
                 "exception": attempt.exception,
                 "number": attempt.number,
                 "traceback": attempt.traceback,
-                "worker": job.situation.name_of(attempt.worker),
+                "worker": _worker_link(job, attempt.worker),
                 "failed_at": formatting.timestamp(attempt.failed_at),
                 "ran_for": formatting.between(attempt.started_at, attempt.failed_at),
             }
@@ -122,8 +126,8 @@ class BaseJobAdmin(JobListAdmin):
 
     @admin.display(description=_("worker"))
     def worker_name(self, obj: Any) -> str:
-        """Return the worker's name, or its id if the worker's row has been deleted."""
-        return obj.situation.name_of(obj.worker) if obj.worker else self.get_empty_value_display()
+        """Return a link to the worker, or its id if the worker's row has been deleted."""
+        return _worker_link(obj, obj.worker) if obj.worker else self.get_empty_value_display()
 
     def _batch(self, request: HttpRequest, id: int | None) -> SafeString | str:
         """Return the batch id, as a link if the batch still exists and the user may view it. Return "" for None."""
@@ -137,6 +141,15 @@ class BaseJobAdmin(JobListAdmin):
             return format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
         described = formatting.shortened(found[0], MAX_DESCRIPTION_CHARACTERS)
         return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described)
+
+
+def _worker_link(job: Any, worker: UUID | str) -> str:
+    """Return the worker's name, as a link to its row if it is still registered and the user may view workers."""
+    name = formatting.printable(job.situation.name_of(worker))
+    known = job.situation.worker(worker)
+    if known is None or not job.workers_url:
+        return name
+    return format_html('<a href="{}#worker-{}">{}</a>', job.workers_url, known.id, name)
 
 
 def _failed_attempts(job: Any) -> list[payloads.FailedAttempt]:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from django.db.models import Model
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.sections import LoadedSections
-from django_pgbus.admin.queues import state_of
+from django_pgbus.admin.queues import state_of, to_segment
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.admin.workers import HEALTH_LABELS
+from django_pgbus.admin.workers import HEALTH_LABELS, running_count
 from django_pgbus.diagnostics import problems
 from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.diagnostics.problems import OpenTransaction
@@ -94,6 +94,9 @@ def _queue(pages: Pages, queue: QueueStats, serving: int, rate: float) -> dict[s
         "oldest": "" if queue.oldest_ready is None else formatting.age(queue.oldest_ready),
         "running": formatting.count(queue.running),
         "workers": formatting.number(serving),
+        "purge_url": f"{pages[QueueState]}{quote(to_segment(queue.name), safe='*')}/purge/"
+        if queue.ready or queue.delayed
+        else "",
     }
 
 
@@ -117,7 +120,7 @@ def _worker(worker: WorkerStats) -> dict[str, Any]:
         "state": state,
         "queues": formatting.shortened(worker.queues, 80),
         "streams": formatting.shortened(worker.streams, 80),
-        "running": formatting.number(worker.running),
+        "running": running_count(worker),
         "capacity": formatting.number(worker.capacity),
         "beat": gettext("%(age)s ago") % {"age": formatting.age(worker.silent_for)},
     }
