@@ -31,7 +31,7 @@ class Found:
     jobs: highest id first, except that the job whose id is the search text leads the first page. A job's `key` is as
         stored; show the masked name that its `constraints` give for it.
     cursor: pass it to `find()` to continue.
-    scanned: how many jobs this call covered.
+    scanned: how many jobs this call read. If the page is full, some of them may be beyond the cursor.
     covered_to: when the oldest covered job was enqueued; None if the search is complete.
     """
 

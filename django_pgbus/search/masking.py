@@ -31,7 +31,16 @@ class Code:
 
     kind: Literal["task", "handler", "entry"]
     found: Any
-    sensitive: tuple[str, ...] = ()
+
+    @property
+    def sensitive(self) -> tuple[str, ...]:
+        """Return the argument names or payload keys that the code declares sensitive."""
+        if self.found is None:
+            return ()
+        if self.kind == "task":
+            return policy_of(self.found).sensitive
+        names: tuple[str, ...] = self.found.policy.sensitive if self.kind == "handler" else self.found.sensitive
+        return names
 
     @property
     def plain(self) -> bool:
@@ -69,13 +78,10 @@ def code_at(path: str, topic: str | None, event_id: UUID | None) -> Code:
     """Import the code of a job, given its `task`, `topic` and `event_id` columns."""
     if topic is not None and kind_of(topic) == "entry":
         stream, _, group = topic.partition("/")
-        consumer = consumer_of(stream, group, path)
-        return Code("entry", consumer, () if consumer is None else consumer.sensitive)
+        return Code("entry", consumer_of(stream, group, path))
     if topic is not None or event_id is not None:
-        handler = handler_at(path)
-        return Code("handler", handler, () if handler is None else handler.policy.sensitive)
-    task = task_at(path)
-    return Code("task", task, () if task is None else policy_of(task).sensitive)
+        return Code("handler", handler_at(path))
+    return Code("task", task_at(path))
 
 
 def masked_payload(code: Code, payload: str) -> MaskedPayload | None:

@@ -40,7 +40,8 @@ class Scan:
     """
     A search in progress. All jobs with an id of at least `before` have been covered.
 
-    `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued.
+    `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued. After a `run()`
+    that found all it wanted, both also include the rest of its last step.
     """
 
     def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID) -> None:
@@ -113,7 +114,7 @@ class Scan:
                 if len(found) == wanted:
                     stopped_at = row.id
                     break
-        if stopped_at is not None:
+        if stopped_at is not None and len(found) < wanted:  # The caller may stop here and report what was covered.
             window = sql.WINDOW.row(places=self.places, low=stopped_at, before=self.before, reach=reach, **ids)
         self.complete = low == 0 and stopped_at is None
         self.before = stopped_at or low

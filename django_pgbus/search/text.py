@@ -31,6 +31,7 @@ _FRAMES: Final = re.compile(
     r'^([ |]*)  File ".*", line \d+.*(?:\n\1    .*)*|^[ |+]*(?:Exception Group )?Traceback \(most recent call last\):$',
     re.MULTILINE,
 )
+_UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UUID_WITHOUT_HYPHENS: Final = re.compile(r"[0-9a-fA-F]{32}")
 
 
@@ -64,8 +65,9 @@ class Matcher:
         if shown is not None:
             yield from _strings(list(arguments_of(code, shown)))
             if code.kind == "handler":
-                headers = shown.document["headers"]
-                yield from _strings([headers[name] for name in headers if name.lower() not in TRACE_HEADERS])
+                headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
+                # The correlation and causation headers usually hold event ids.
+                yield from (one for one in _strings(headers) if self._reads_event_id or not _UUID.fullmatch(one))
         bound = constraints.readable(job.constraints)
         keys = {part.name or part.key for part in (bound.unique, bound.limit, bound.rate) if part}
         yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)

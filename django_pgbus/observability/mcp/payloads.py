@@ -18,19 +18,15 @@ from typing import Any, Final
 from django.utils.dateparse import parse_datetime
 
 from django_pgbus.conf import get_settings
-from django_pgbus.events import running
-from django_pgbus.events.handlers import Handler, handler_at
-from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.events.handlers import Handler
 from django_pgbus.observability.mcp import formatting
-from django_pgbus.streams.consumers import Consumer, consumer_of
+from django_pgbus.search.masking import UNREADABLE, Code, code_at, masked_event, masked_payload
+from django_pgbus.streams.consumers import Consumer
 from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.job_options import options_in
-from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK as MASK
-from django_pgbus.tasks.masking import masked, secrets_of, value_without, without
+from django_pgbus.tasks.masking import value_without, without
 from django_pgbus.tasks.middleware import without_context
-from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.redaction.payload_keys import masked as masked_keys
 from django_pgbus.tasks.redaction.payload_keys import secrets_in
@@ -39,7 +35,6 @@ from django_pgbus.tasks.stats import JobDetails
 
 REDACTED: Final = "[redacted]"
 MAX_ATTEMPTS_SHOWN: Final = 10
-UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,19 +96,15 @@ class JobCode:
 
 def code_of(job: JobDetails) -> JobCode:
     """Look up the task, event handler or stream consumer that a job runs."""
-    if job.topic is not None and kind_of(job.topic) == "entry":
-        stream, _, group = job.topic.partition("/")
-        consumer = consumer_of(stream, group, job.task)
-        return JobCode(
-            kind="entry of a stream", found=consumer, max_attempts=None if consumer is None else consumer.attempts
-        )
-    if job.of_event:
-        handler = handler_at(job.task)
-        max_attempts = None if handler is None else handler.policy.max_attempts or get_settings().MAX_ATTEMPTS
-        return JobCode(kind="event", found=handler, max_attempts=max_attempts)
-    task = task_at(job.task)
-    declared = None if task is None else policy_of(task).max_attempts
-    return JobCode(kind="task", found=task, max_attempts=options_in(job.payload).max_attempts or declared)
+    code = code_at(job.task, job.topic, job.event_id)
+    found = code.found
+    if code.kind == "entry":
+        return JobCode(kind="entry of a stream", found=found, max_attempts=None if found is None else found.attempts)
+    if code.kind == "handler":
+        max_attempts = None if found is None else found.policy.max_attempts or get_settings().MAX_ATTEMPTS
+        return JobCode(kind="event", found=found, max_attempts=max_attempts)
+    declared = None if found is None else policy_of(found).max_attempts
+    return JobCode(kind="task", found=found, max_attempts=options_in(job.payload).max_attempts or declared)
 
 
 def of_job(job: JobDetails, code: JobCode, *, show_payload: bool) -> JobContent:
@@ -130,44 +121,18 @@ def of_job(job: JobDetails, code: JobCode, *, show_payload: bool) -> JobContent:
 
 def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | None) -> JobContent:
     """Return the masked arguments, result and failed attempts of a job that runs a task."""
-    if task is None:
-        return _hidden(result, errors)
-    try:
-        args, kwargs = decode_leniently(payload)
-        shown = masked(task, *decode(payload, typed=False))
-    except UNREADABLE:  # The payload cannot be decoded, so its sensitive parts cannot be located.
-        return _hidden(result, errors) if policy_of(task).sensitive else _as_stored(payload, result, errors)
-    scrub = Scrubber(secrets_of(task, args, kwargs))
-    return JobContent(
-        payload=formatting.safe_text(_json({"args": shown[0], "kwargs": shown[1]})),
-        result=None if result is None else formatting.safe_text(_scrubbed_json(result, scrub)),
-        attempts=_attempts(errors, scrub),
-    )
+    return _masked(Code("task", task), payload, result, errors)
 
 
 def of_event(payload: str, errors: Any, *, handler: Handler | None) -> JobContent:
     """Return the masked payload and failed attempts of a job that handles an event. Handlers store no result."""
-    if handler is None:
-        return _hidden(None, errors)
-    hidden = handler.policy.sensitive
-    try:
-        body, headers = running.decode_event(payload, typed=False)
-        shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
-        secrets = secrets_in(list(running.decode_event_leniently(payload)), hidden)
-    except UNREADABLE:
-        return _hidden(None, errors) if hidden else _as_stored(payload, None, errors)
-    return JobContent(
-        payload=formatting.safe_text(_json(shown)),
-        result=None,
-        attempts=_attempts(errors, Scrubber(secrets)),
-    )
+    return _masked(Code("handler", handler), payload, None, errors)
 
 
 def published(payload: str, hidden: tuple[str, ...]) -> str:
     """Return an event's payload and headers as JSON, with the values of the `hidden` keys masked."""
     try:
-        body, headers = running.decode_event(payload, typed=False)
-        shown = {"payload": masked_keys(body, hidden), "headers": masked_keys(dict(headers), hidden)}
+        shown = masked_event(payload, hidden).document
     except UNREADABLE:
         return MASK if hidden else formatting.safe_text(without_context(payload))
     return formatting.safe_text(_json(shown))
@@ -175,18 +140,7 @@ def published(payload: str, hidden: tuple[str, ...]) -> str:
 
 def of_routed(payload: str, errors: Any, *, consumer: Consumer | None) -> JobContent:
     """Return the masked payload and failed attempts of a job that was created from a stream entry."""
-    if consumer is None:
-        return _hidden(None, errors)
-    try:
-        document = json.loads(payload)
-    except UNREADABLE:
-        return _hidden(None, errors) if consumer.sensitive else _as_stored(payload, None, errors)
-    secrets = secrets_in(document, consumer.sensitive)
-    return JobContent(
-        payload=formatting.safe_text(_json(masked_keys(document, consumer.sensitive))),
-        result=None,
-        attempts=_attempts(errors, Scrubber(secrets)),
-    )
+    return _masked(Code("entry", consumer), payload, None, errors)
 
 
 def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) -> tuple[str, str]:
@@ -212,6 +166,17 @@ def redacted(payload: str, result: str | None, errors: Any) -> JobContent:
     size = f"{REDACTED} {len(payload.encode('utf-8', 'surrogatepass')):,} bytes"
     return JobContent(
         payload=size, result=None if result is None else REDACTED, attempts=_attempts(errors, lambda text: REDACTED)
+    )
+
+
+def _masked(code: Code, payload: str, result: str | None, errors: Any) -> JobContent:
+    if (shown := masked_payload(code, payload)) is None:
+        return _as_stored(payload, result, errors) if code.plain else _hidden(result, errors)
+    scrub = Scrubber(shown.secrets)
+    return JobContent(
+        payload=formatting.safe_text(_json(shown.document)),
+        result=None if result is None else formatting.safe_text(_scrubbed_json(result, scrub)),
+        attempts=_attempts(errors, scrub),
     )
 
 

@@ -4,28 +4,53 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Final, Literal
 from uuid import UUID
 
 from pydantic import Field
 
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import SystemSnapshot
-from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.payloads import AttemptInfo
 from django_pgbus.progress import store as progress
+from django_pgbus.search import JobFilter, find, parse_time
+from django_pgbus.search.keys import masked_jobs
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.job_options import options_in
-from django_pgbus.tasks.stats import DiscardReason, Page
+from django_pgbus.tasks.stats import DiscardReason
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
 Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty for all.")]
 Part = Annotated[
     inputs.Text, Field(description="Only jobs whose task path or event topic contains this string. Empty for all.")
 ]
+Task = Annotated[inputs.Text, Field(description="Only jobs with exactly this task or handler path.")]
+ExceptionClass = Annotated[
+    inputs.Text, Field(description="Only jobs whose last error has this class, as a dotted path or a bare name.")
+]
+WorkerId = Annotated[inputs.Text, Field(description="Only jobs that the worker with this id (a UUID) runs or ended.")]
+Since = Annotated[
+    inputs.Text,
+    Field(description="Only jobs that entered their state at or after this time: '30m', '1h', '7d' (ago) or ISO 8601."),
+]
+Until = Annotated[
+    inputs.Text, Field(description="Only jobs that entered their state before this time, written as `since`.")
+]
+ErrorGroup = Annotated[inputs.Text, Field(description="Only jobs in the error group with this id.")]
+Search = Annotated[
+    inputs.Text,
+    Field(
+        description=(
+            "Only jobs with this id, or whose task path, topic, event id, keys, arguments or error messages contain this "
+            "string. Available only if the server allows payloads. Values declared as sensitive never match."
+        )
+    ),
+]
+
+SEARCH_SECONDS: Final = 0.7
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,11 +103,15 @@ class Jobs:
     """
     Jobs, highest id first. Pass `next` as `before` for the next page; `next` is null on the last page.
 
-    Each call scans a limited number of rows, so a page can be short or empty even though more jobs match.
+    Each call scans for a limited time, so a page can be short or empty even though more jobs match. `scanned` is the
+    number of jobs that the call read, and `covered_to` is when the oldest job that it covered was enqueued (null on the
+    last page). The job whose id equals `search` comes first.
     """
 
     jobs: list[JobSummary]
     next: int | None
+    scanned: int
+    covered_to: datetime | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,17 +170,80 @@ def pgbus_jobs(
     text: Part = "",
     before: inputs.Before = None,
     limit: inputs.Limit = 50,
+    *,
+    task: Task = "",
+    exception: ExceptionClass = "",
+    worker: WorkerId = "",
+    since: Since = "",
+    until: Until = "",
+    error_group: ErrorGroup = "",
+    search: Search = "",
 ) -> Jobs:
-    """List jobs, newest first, each with its status and the reason for it. Payloads are not included."""
-    states = list(stats.STATES) if state == "any" else [state]
-    return _listed(stats.page(states, queue=queue, text=text, before=inputs.before_of(before), most=limit))
+    """List or search jobs, newest first, each with its status and the reason for it. Payloads are not included."""
+    cursor = "" if before is None else str(inputs.before_of(before))
+    if search and not payloads.may_show(include_payload=True):
+        # Whether a job matches would reveal its arguments piece by piece.
+        raise Refused(
+            '`search` reads arguments and error messages, which this server does not allow (PGBUS["MCP_PAYLOADS"] is '
+            "False). Use `text`, `task` or `exception`, or pgbus_job for a job id."
+        )
+    try:
+        wanted = JobFilter(
+            states=() if state == "any" else (state,),
+            queue=queue,
+            name=text,
+            task=task,
+            exception=exception,
+            worker=_worker_id(worker),
+            since=_time("since", since),
+            until=_time("until", until),
+            error_group=error_group,
+            text=search,
+        )
+    except ValueError:  # The other fields are valid by now. The error's own message would repeat the client's values.
+        raise Refused(
+            "Invalid filter: `since` must not be later than `until`, and `error_group` must be a group's id."
+        ) from None
+    page = find(wanted, cursor=cursor, limit=limit, seconds=SEARCH_SECONDS)
+    situation = job_status.read_snapshot()
+    reported = progress.read(job.id for job in page.jobs)
+    return Jobs(
+        jobs=[_one(job, situation, reported.get(job.id)) for job in page.jobs],
+        next=int(page.cursor) if page.cursor else None,
+        scanned=page.scanned,
+        covered_to=formatting.utc(page.covered_to),
+    )
 
 
 def pgbus_dead_letters(
-    queue: Queue = "", text: Part = "", before: inputs.Before = None, limit: inputs.Limit = 50
+    queue: Queue = "",
+    text: Part = "",
+    before: inputs.Before = None,
+    limit: inputs.Limit = 50,
+    *,
+    task: Task = "",
+    exception: ExceptionClass = "",
+    worker: WorkerId = "",
+    since: Since = "",
+    until: Until = "",
+    error_group: ErrorGroup = "",
+    search: Search = "",
 ) -> Jobs:
     """List dead letters (jobs that failed permanently), newest first, with the reason, attempts and last error class."""
-    return _listed(stats.page(["dead"], queue=queue, text=text, before=inputs.before_of(before), most=limit))
+    return pgbus_jobs(
+        "dead",
+        queue,
+        text,
+        before,
+        limit,
+        task=task,
+        exception=exception,
+        worker=worker,
+        since=since,
+        until=until,
+        error_group=error_group,
+        search=search,
+    )
 
 
 def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) -> JobInfo:
@@ -209,7 +301,7 @@ def found(given: Any) -> stats.JobDetails:
             "There is no job with this id. Either it was never committed, or it has finished and was deleted "
             "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
         )
-    return key_names.masked_jobs([job])[0]
+    return masked_jobs([job])[0]
 
 
 def worker_name(job: Any, situation: SystemSnapshot) -> str:
@@ -217,11 +309,18 @@ def worker_name(job: Any, situation: SystemSnapshot) -> str:
     return formatting.name(situation.name_of(job.worker)) if job.worker and job.state != "ready" else ""
 
 
-def _listed(page: Page) -> Jobs:
-    situation = job_status.read_snapshot()
-    reported = progress.read(job.id for job in page.jobs)
-    jobs = [_one(job, situation, reported.get(job.id)) for job in key_names.masked_jobs(page.jobs)]
-    return Jobs(jobs=jobs, next=page.next)
+def _time(name: str, given: str) -> datetime | None:
+    try:
+        return parse_time(given) if given else None
+    except ValueError:
+        raise Refused(f"Invalid `{name}`: expected an age such as 30m, 1h or 7d, or an ISO 8601 time.") from None
+
+
+def _worker_id(given: str) -> UUID | None:
+    try:
+        return UUID(given) if given else None
+    except ValueError:
+        raise Refused("Invalid `worker`: expected a worker's id (a UUID), as pgbus_workers returns it.") from None
 
 
 def _progress(reported: progress.JobProgress | None, *, show_message: bool) -> ProgressInfo | None:
