@@ -120,7 +120,7 @@ WINDOW = Statement(
 # `pattern` only preselects, and is never applied to a value that may be secret. It reads the arguments, keys and errors
 # only of the code listed in `plain`, which declares nothing sensitive, and it never reads the middleware context. For
 # `hidden` code, which cannot be imported, it reads the exception classes. All other jobs are returned whatever the text
-# is. So are payloads with \u escapes, which the pattern would miss and which can make the JSON operators fail.
+# is. So are jobs whose JSON has \u escapes, which the pattern would miss and which can make the JSON operators fail.
 #
 # The contents are returned only for a text search. `bytes` is their running total; the result ends with the row that
 # reaches `max_bytes`. The jsonpath filter ignores a `failed_at` that is not a valid time.
@@ -179,7 +179,7 @@ CANDIDATES = Statement(
                   WHEN concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' ' WHEN job.topic IS NOT NULL
                                    OR job.event_id IS NOT NULL THEN ' ' END, job.task) = ANY (%(plain)s::text[])
                   THEN CASE
-                      WHEN strpos(job.payload::text, E'\\u') > 0 THEN true
+                      WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0 THEN true
                       ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
                                   CASE WHEN job.topic IS NULL AND job.event_id IS NULL
                                        THEN concat(job.payload -> 'args', job.payload -> 'kwargs')

@@ -7,6 +7,7 @@ from decimal import Decimal
 from uuid import UUID, uuid4
 
 import pytest
+from django.db import OperationalError, connection
 from django.utils import timezone
 
 from django_pgbus.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time, scan
@@ -239,3 +240,31 @@ def test_previews_are_one_masked_line_per_job(django_assert_num_queries):
         "********",
         f'"{"x" * 198}…',
     ]
+
+
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize("make", MAKERS)
+def test_keys_are_found(make):
+    wanted = make(constraints=rows.constraints(unique="customer:Zoë", limit="tenant-north"))
+    make(), make()
+    assert ids(text="ZOË") == ids(text="tenant-n") == [wanted.pk]
+    assert ids(text="on_conflict") == []
+
+
+@pytest.mark.parametrize("failures", [1, 2])
+def test_a_step_that_times_out_is_retried_once_with_fewer_rows(failures):
+    made, slowed = rows.a_message(), []
+
+    def time_out(execute, sql, params, many, context):
+        if "max_bytes" in sql and len(slowed) < failures:
+            slowed.append(sql)
+            return execute("SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(30)", None, many, context)
+        return execute(sql, params, many, context)
+
+    with connection.execute_wrapper(time_out):
+        if failures == 1:
+            assert [one.id for one in find(JobFilter()).jobs] == [made.pk]
+        else:
+            with pytest.raises(OperationalError):
+                find(JobFilter())
+    assert ids() == [made.pk]  # The caller's transaction is still usable.
