@@ -17,7 +17,7 @@ a log entry. To add an action:
 
 - On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`
   and `actions`, and add a `has_<name>_permission` method. To offer it in the combined list, also add its name to
-  `ACTION_ORDER` and `ACTION_LABELS` in `jobs/all_jobs.py`.
+  `ACTION_ORDER` and `ACTION_LABELS` in `jobs/selection.py`.
 - On a key, subscription or consumer group: subclass `object_actions.ObjectAction` from `common/` (`locks/actions.py` has
   examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 

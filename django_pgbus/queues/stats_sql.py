@@ -379,6 +379,35 @@ SOONEST = Statement(
     """
 )
 
+# One page of delayed jobs by due time, from one queue or from all. The index is on (queue, due_at), so this merges the
+# first entries of each queue. Jobs that are due at the same time keep their index order, so that pages do not overlap.
+_BY_DUE_TIME = """
+    WITH RECURSIVE later AS (
+        SELECT coalesce(%(queue)s::text, (SELECT min(queue) FROM pgbus_delayed)) AS queue
+        UNION ALL
+        SELECT (SELECT min(delayed.queue) FROM pgbus_delayed AS delayed WHERE delayed.queue > later.queue)
+        FROM later
+        WHERE later.queue IS NOT NULL AND %(queue)s::text IS NULL
+    )
+    SELECT head.id
+    FROM later
+    CROSS JOIN LATERAL (
+        SELECT entry.id, entry.due_at, row_number() OVER () AS place
+        FROM (
+            SELECT waiting.id, waiting.due_at
+            FROM pgbus_delayed AS waiting
+            WHERE waiting.queue = later.queue
+            ORDER BY waiting.due_at {direction}
+            LIMIT %(offset)s::int + %(limit)s::int
+        ) AS entry
+    ) AS head
+    ORDER BY head.due_at {direction}, later.queue, head.place
+    OFFSET %(offset)s::int
+    LIMIT %(limit)s::int
+    """
+DUE_FIRST = Statement(sql=_BY_DUE_TIME.format(direction="ASC"))
+DUE_LAST = Statement(sql=_BY_DUE_TIME.format(direction="DESC"))
+
 # Counts the overdue and the retrying jobs of each queue. Reads only the delayed jobs that are due first. Overdue jobs,
 # and retries due within minutes, are among those.
 DELAYS = Statement(

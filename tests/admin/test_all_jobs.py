@@ -149,7 +149,7 @@ def test_only_what_a_person_may_see_is_listed(places: Places, login: Login) -> N
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)
     assert found(client, q=places.delayed.pk) == []
     assert [str(tab["label"]) for tab in page(client).context["tabs"]] == ["All", "Ready", "Running", "Dead"]
-    assert "<select" not in page(client).content.decode()
+    assert '<select name="action"' not in page(client).content.decode()
 
 
 # --- search ---------------------------------------------------------------------------------------------
@@ -170,16 +170,8 @@ def test_part_of_a_task_finds_it_in_every_state(places: Places, admin_client: Cl
     assert found(admin_client, q="CHARGE") == ids
     assert found(admin_client, q=charge) == ids
     assert found(admin_client, q="no%such_") == []
-    assert "Search the finished jobs too" in page(admin_client, q="charge").content.decode()
-
-
-def test_a_search_says_how_far_it_has_looked(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(all_jobs, "MAX_SCANNED_ROWS", 3)
-    ids = [rows.a_message().pk for _ in range(3)]
-    assert notes(admin_client, q="import") == []
-    ids.append(rows.a_message().pk)
-    assert found(admin_client, q="import") == ids[:0:-1]
-    assert notes(admin_client, q="import") == ["Only the newest 3 were searched. Search by ID to find older ones."]
+    finished = rows.an_archived(task=charge)
+    assert found(admin_client, q="charge") == [finished.pk, *ids]
 
 
 def test_a_key_finds_who_holds_it_and_who_waits(admin_client: Client) -> None:
@@ -216,13 +208,34 @@ def test_a_key_is_told_only_to_whoever_may_see_locks(places: Places, login: Logi
 
 @pytest.mark.parametrize("query", [{}, {"q": "import"}, {"q": "k1"}, {"q": "17"}])
 @pytest.mark.extended
-def test_it_asks_as_often_for_many_rows_as_for_few(query: dict[str, str], admin_client: Client) -> None:
+def test_it_asks_as_often_for_many_rows_as_for_few(
+    query: dict[str, str], admin_client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A search scans in steps until its time limit, so its statements are limited separately from the page's own."""
+    scans: list[int] = []
+
+    def counted(scan: Any) -> Any:
+        def call(*args: Any, **kwargs: Any) -> Any:
+            before = len(connection.queries)
+            result = scan(*args, **kwargs)
+            scans.extend(range(before, len(connection.queries)))
+            return result
+
+        return call
+
+    for name in ("find", "count_matches"):
+        monkeypatch.setattr(all_jobs, name, counted(getattr(all_jobs, name)))
+
     def asked() -> list[str]:
-        with CaptureQueriesContext(connection) as queries:
+        scans.clear()
+        connection.queries_log.clear()
+        with CaptureQueriesContext(connection):
             page(admin_client, **query)
-        return [one["sql"] for one in queries.captured_queries]
+        assert len(scans) <= 40
+        return [one["sql"] for nth, one in enumerate(connection.queries) if nth not in scans]
 
     rows.a_worker()
+    rows.a_message(payload=rows.payload(17))
     seed(10)
     few = asked()
     seed(500)

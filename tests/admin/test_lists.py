@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from django.test import Client
 from django.urls import reverse
+from django.utils.html import strip_tags
 
 from django_pgbus.admin.common import limits
 from django_pgbus.models import QueueState
@@ -107,6 +108,8 @@ def test_a_search_for_the_id_of_a_job_elsewhere_says_where(places: Places, admin
 )
 def test_nothing_but_our_filters_may_be_asked(query: str, places: Places, admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
+        if model == "message" and query in {"task=x", "worker=x"}:
+            continue  # The combined list has these filters.
         response = admin_client.get(reverse(f"admin:pgbus_{model}_changelist") + f"?{query}")
         assert response.status_code == 400
 
@@ -124,9 +127,8 @@ def test_nothing_is_sorted_that_has_no_index(places: Places, admin_client: Clien
         columns = listed(admin_client, model).list_display
         for index in range(1, len(columns)):
             ordering = listed(admin_client, model, o=str(index)).queryset.query.order_by
-            assert set(ordering) <= {"id", "-pk", "-id", "-finished_at", "finished_at", "-died_at", "died_at"}, columns[
-                index
-            ]
+            indexed = {"id", "-pk", "-id", "-finished_at", "finished_at", "-died_at", "died_at", "due_at"}
+            assert set(ordering) <= indexed, columns[index]
 
 
 def test_heavy_columns_stay_in_the_database(places: Places, admin_client: Client) -> None:
@@ -204,7 +206,7 @@ def test_what_is_delayed_says_what_it_waits_for(admin_client: Client) -> None:
 def test_a_dead_letter_says_what_killed_it(admin_client: Client) -> None:
     rows.a_dead_letter()
     text = admin_client.get(reverse("admin:pgbus_deadletter_changelist")).content.decode()
-    assert "BrokenRow: line 1043: placed_on &#x27;1997-02-30&#x27; is not a date" in text
+    assert "BrokenRow: line 1043: placed_on &#x27;1997-02-30&#x27; is not a date" in strip_tags(text)
     assert "no attempts left, after 5 attempts" in text
 
 

@@ -1,62 +1,52 @@
 """
-The combined list of unfinished jobs and dead letters, with the reason why each job is waiting.
+The combined list of jobs in all states, with the reason why each job is waiting.
 
-The rows come from four tables and are loaded by id (see `tasks/stats.py`). If the query for one table times out, the
-page names that table and shows the others. A selection may span tables, so an action is delegated to each table's
-ModelAdmin. Selected jobs to which the action does not apply are counted and reported.
+Without a search it shows unfinished jobs and dead letters, which are loaded by id (see `tasks/stats.py`). If the query for
+one table times out, the page names that table and shows the others. A search or filter also covers finished jobs (see
+`django_pgbus.search`). It stops at a time limit, and the page then says how far it got and offers to continue.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
-from urllib.parse import urlencode
 
-from django.contrib import messages
-from django.contrib.admin.exceptions import NotRegistered
-from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
 from django.contrib.admin.utils import quote
 from django.core.exceptions import PermissionDenied
-from django.db.models import Model
-from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.actions import MAX_LISTED_JOBS, SEEN_AT_FIELD, JobAction, JobActionAdmin
 from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.filters import parse_event_id
-from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, PageTimeoutError, bounded
-from django_pgbus.admin.common.lists import NEWEST_ONLY_NOTICE
-from django_pgbus.admin.common.markup import path_html
-from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
+from django_pgbus.admin.common.limits import PageTimeoutError, bounded
+from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.cells import arguments_html
+from django_pgbus.admin.jobs.list_base import MODELS
+from django_pgbus.admin.jobs.matching import MATCHING_LABELS, MatchingAdmin, count_matches
 from django_pgbus.admin.jobs.progress_bar import progress_bar
+from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list
+from django_pgbus.admin.jobs.selection import ACTION_LABELS, ACTION_ORDER
 from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.diagnostics.job_status import SystemSnapshot, Text
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.observability import key_names
+from django_pgbus.postgres.keys import stored
 from django_pgbus.progress import store as progress
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.queues.stats import MAX_COUNT, pauses
+from django_pgbus.queues.stats import Count
+from django_pgbus.search import Found, JobFilter, argument_previews, find
 from django_pgbus.tasks import stats
 from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.stats import KeyUsers, ListedJob, SearchResult
 
-MODELS: Final[dict[str, type[Model]]] = {
-    stats.MESSAGES: Message,
-    stats.DELAYED: Delayed,
-    stats.PARKED: BlockedExecution,
-    stats.DEAD: DeadLetter,
-    stats.DONE: Archived,
-}
 TABLE_LABELS: Final[dict[str, Text]] = {
     stats.MESSAGES: _("ready and running jobs"),
     stats.DELAYED: _("delayed jobs"),
@@ -66,15 +56,9 @@ TABLE_LABELS: Final[dict[str, Text]] = {
 PER_PAGE: Final = 50
 # If the query over all job tables times out, each table is queried separately with this timeout.
 PER_TABLE_TIMEOUT_MS: Final = 1_000
-# The query parameters of the combined list. Any other parameter selects Django's list of ready and running jobs.
-COMBINED_LIST_PARAMS: Final = frozenset({"q", "below"})
-ACTION_ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
-ACTION_LABELS: Final[dict[str, Text]] = {
-    "run_now": _("Run selected jobs now"),
-    "hand_back": _("Hand back selected jobs"),
-    "redrive": _("Redrive selected dead letters"),
-    "discard": _("Discard selected jobs"),
-}
+SEARCH_SECONDS: Final = 1.2
+# The list counts matches only briefly, and shows "N+" if that is not enough. A confirmation page counts them all.
+COUNT_SECONDS: Final = 0.3
 
 
 NO_KEY_MATCHES: Final = KeyUsers()
@@ -83,40 +67,28 @@ Note = dict[str, Text]
 
 @dataclass(slots=True, kw_only=True)
 class JobPage:
-    """One page of job ids in descending order, the notices to show, and the id below which the next page starts."""
+    """
+    One page of jobs, and the notices to show.
 
-    ids: Sequence[int]
-    notes: list[Note]
-    below: int | None = None
+    `following` holds the query parameters of the next page, if there is one. `coverage` says how far a search got, and
+    `cut_short` is true if it reached its limit before the page was full.
+    """
+
+    jobs: Sequence[ListedJob] = ()
+    notes: list[Note] = field(default_factory=list)
+    following: dict[str, Any] = field(default_factory=dict)
     key: KeyUsers = NO_KEY_MATCHES
+    coverage: str = ""
+    cut_short: bool = False
+    matches: Count | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TableSelection:
-    """The selected jobs of one table, with the ModelAdmin and the action that will process them."""
-
-    admin: JobActionAdmin
-    action: JobAction
-    jobs: Sequence[ListedJob]
-
-
-@dataclass(frozen=True, slots=True)
-class SelectedJob:
-    """A selected job as listed on the confirmation page."""
-
-    text: str
-    found_task: Any
-
-    def __str__(self) -> str:
-        return self.text
-
-
-class AllJobsAdmin(BaseJobAdmin):
+class AllJobsAdmin(MatchingAdmin):
     """Replace the unfiltered change list with the combined list of jobs in all states."""
 
     def shows_all(self, request: HttpRequest) -> bool:
-        """Return whether the request is for the combined list, which is the case if it has no filter parameters."""
-        return request.GET.keys() <= COMBINED_LIST_PARAMS
+        """Return whether the request is for the combined list, rather than Django's list of ready and running jobs."""
+        return is_for_combined_list(request.GET)
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the combined list or, if a filter is set, Django's change list of ready and running jobs."""
@@ -130,6 +102,8 @@ class AllJobsAdmin(BaseJobAdmin):
         match request.method:
             case "GET" | "HEAD":
                 return self._list(request)
+            case "POST" if request.POST.get("select_across") == "1":
+                return self._handle_matching(request, request.POST.get("action", ""))
             case "POST":
                 return self._handle_selection(request, request.POST.get("action", ""))
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
@@ -138,67 +112,99 @@ class AllJobsAdmin(BaseJobAdmin):
 
     def _list(self, request: HttpRequest) -> HttpResponse:
         """Render one page of the combined list: the newest jobs, or those that match the search."""
-        search = clean_parameter(request.GET, "q")
-        places = [place for place in stats.OPEN if self.link(request, MODELS[place])]
-        below = parsed_id(request.GET.get("below", "")) or stats.MAX_JOB_ID
-        found = self._searched(request, places, search, below) if search else self._newest(places, below)
-        rows = list(self._rows(request, found)) if found.ids else []
-        older = {**({"q": search} if search else {}), "below": found.below}
+        search = JobSearch.of(request.GET)
+        places = self.visible_places(request)
+        snapshot = job_status.read_snapshot()
+        below = parsed_id(request.GET.get("below", ""))
+        cursor = clean_parameter(request.GET, "cursor") or str(below or "")
+        found, wanted, problem = JobPage(), None, ""
+        try:
+            if not search.is_active:
+                found = self._newest([place for place in places if place in stats.OPEN], below or stats.MAX_JOB_ID)
+            elif wanted := search.job_filter(places, snapshot):
+                found = self._searched(request, search, wanted, cursor)
+        except InvalidSearchError as error:
+            wanted, problem = None, str(error)
+        following = search.query_string(**found.following) if found.following else ""
+        offered = self._matching_actions(request, wanted, found.jobs if not following and not cursor else None)
+        # Repeating a scan every few seconds would burden the database, so only lists that are cheap refresh themselves.
+        refreshes = not (search.text or problem or found.cut_short)
         context = {
             "title": _("Jobs"),
-            "tabs": tabs(self, request, ALL),
-            "search": formatting.printable(search),
-            "rows": rows,
+            "tabs": tabs(self, request, "" if search.is_active else ALL),
+            "form": self.search_form(request, search, found.jobs, snapshot),
+            "clear_url": self.url("changelist") if search.is_active else "",
+            "problem": problem,
+            "rows": list(self._rows(request, search, found, snapshot)) if found.jobs else [],
             "notes": found.notes,
+            "coverage": found.coverage,
+            "matching": _matches_text(found.matches) if found.matches and found.matches.number else "",
+            "matching_actions": [(name, MATCHING_LABELS[name]) for name in offered],
             "actions": [
                 (name, ACTION_LABELS[name])
                 for name in ACTION_ORDER
                 if any(self._actions_by_table(request, name).values())
             ],
-            "first_url": f"?{urlencode({'q': search})}" if search else self.url("changelist"),
-            "is_first": below == stats.MAX_JOB_ID,
-            "older_url": f"?{urlencode(older)}" if found.below else "",
-            "finished_url": self.link(request, Archived, q=search) if search else "",
+            "now": formatting.clock(snapshot.pauses.now) if refreshes else "",
+            "first_url": self.url("changelist") + (search.query_string() if search.values else ""),
+            "is_first": not cursor,
+            "older_url": "" if found.cut_short else following,
+            "continue_url": following if found.cut_short else "",
         }
         return self.page(request, "jobs.html", context)
 
     def _newest(self, places: Sequence[str], below: int) -> JobPage:
         result, notes = _query_tables(lambda some: stats.newest(some, PER_PAGE + 1, below), places)
         ids = result.ids
-        return JobPage(ids=ids[:PER_PAGE], notes=notes, below=ids[PER_PAGE - 1] if len(ids) > PER_PAGE else None)
-
-    def _searched(self, request: HttpRequest, places: Sequence[str], search: str, below: int) -> JobPage:
-        """
-        Return the page of jobs that match a job id, an event id, a key, or part of a task path or topic.
-
-        `places` names the job tables to search. The page starts below the job id `below`.
-        """
-        if (pk := parsed_id(search)) is not None:
-            return JobPage(ids=[pk], notes=[])
-        if (event := parse_event_id(search)) is not None:
-            copies = event_stats.copies(event, PER_PAGE)
-            url = self.link(request, Subscription, q=event)
-            leads: Note = {"text": _("This is an event ID. View the status of the event."), "url": url}
-            return JobPage(ids=[copy.id for copy in copies], notes=[leads] if url else [])
-        key = self._at_key(request, search) if below == stats.MAX_JOB_ID else NO_KEY_MATCHES
-        result, notes = _query_tables(
-            lambda some: stats.named(search, some, PER_PAGE + 1, MAX_SCANNED_ROWS, below), places
-        )
-        ids = result.ids
-        notes = [*self._key_notices(request, search, key), *notes]
-        if result.unseen is not None:
-            notes.append({"text": NEWEST_ONLY_NOTICE % {"number": formatting.number(MAX_SCANNED_ROWS)}, "url": ""})
         return JobPage(
-            ids=sorted({*key.jobs, *ids[:PER_PAGE]}, reverse=True),
+            jobs=_load(ids[:PER_PAGE], places),
             notes=notes,
-            below=ids[PER_PAGE - 1] if len(ids) > PER_PAGE else None,
-            key=key,
+            following={"below": ids[PER_PAGE - 1]} if len(ids) > PER_PAGE else {},
         )
+
+    def _searched(self, request: HttpRequest, search: JobSearch, wanted: JobFilter, cursor: str) -> JobPage:
+        """Return the page of matching jobs that starts at `cursor`, and count the matches."""
+        try:
+            found = find(wanted, cursor=cursor, limit=PER_PAGE, seconds=SEARCH_SECONDS)
+        except ValueError as error:
+            raise InvalidSearchError(gettext("The link to this page is not valid. Search again.")) from error
+        page = JobPage(jobs=found.jobs, following={"cursor": found.cursor} if found.cursor else {})
+        page.cut_short = bool(found.cursor) and len(found.jobs) < PER_PAGE
+        if page.cut_short:
+            page.coverage = _coverage_text(found)
+        elif not found.cursor:
+            page.coverage = gettext("The search is complete: no older job matches.")
+        if not cursor and (page.cut_short or not found.cursor):
+            page.matches = Count(len(found.jobs), page.cut_short)
+        elif not page.cut_short:
+            counted = count_matches(wanted, COUNT_SECONDS)
+            page.matches = Count(max(counted.number, len(found.jobs)), counted.more)
+        if search.text and not search.has_filters and not cursor:
+            self._add_exact_matches(request, search.text, page)
+        return page
+
+    def _add_exact_matches(self, request: HttpRequest, text: str, page: JobPage) -> None:
+        """Add the jobs that have this id, event id or key. An index finds those, however little the scan has covered."""
+        page.key = self._at_key(request, text)
+        page.notes += self._key_notices(request, text, page.key)
+        ids = {*page.key.jobs}
+        if (pk := parsed_id(text)) is not None:
+            ids.add(pk)
+        if (event := parse_event_id(text)) is not None:
+            ids.update(copy.id for copy in event_stats.copies(event, PER_PAGE))
+            if url := self.link(request, Subscription, q=event):
+                page.notes.append({"text": _("This is an event ID. View the status of the event."), "url": url})
+        more = _load(sorted(ids - {job.id for job in page.jobs}), self.visible_places(request))
+        page.jobs = sorted([*page.jobs, *more], key=lambda job: (job.id == pk, job.id), reverse=True)
 
     def _at_key(self, request: HttpRequest, search: str) -> KeyUsers:
         """Return the jobs and batches that hold or wait for a uniqueness or concurrency key, if the user may view them."""
         user: Any = request.user
-        found = stats.at_key(secret_keys.resolve(search), PER_PAGE)
+        key = secret_keys.resolve(search)
+        found = stats.at_key(key, PER_PAGE)
+        if key == search and found.jobs and stored(key) in key_names.names_of(found.jobs):
+            # The key contains a sensitive value, and a match would confirm a guess. Only its encrypted reference finds it.
+            return NO_KEY_MATCHES
         unique = user.has_perm("pgbus.view_uniquenesskey")
         return KeyUsers(
             parked=found.parked if self.link(request, BlockedExecution) else (),
@@ -232,11 +238,13 @@ class AllJobsAdmin(BaseJobAdmin):
             )
             yield {"text": text % text_values, "url": locks}
 
-    def _rows(self, request: HttpRequest, found: JobPage) -> Iterator[dict[str, Any]]:
+    def _rows(
+        self, request: HttpRequest, search: JobSearch, found: JobPage, now: SystemSnapshot
+    ) -> Iterator[dict[str, Any]]:
         """Yield a template row for each job on the page, with its status and the reason for it."""
-        visible = [place for place, model in MODELS.items() if self.link(request, model)]
-        jobs = key_names.masked_jobs(stats.jobs(found.ids, visible))
-        now = job_status.read_snapshot()
+        jobs = found.jobs
+        cells = self.cells(request, search)
+        previews = argument_previews(jobs)
         reported = progress.read(job.id for job in jobs)
         paths = {(job.task, job_labels.is_event_copy(job)) for job in jobs}
         codes = {(path, of_event): job_labels.code_at(path, of_event=of_event) for path, of_event in paths}
@@ -248,10 +256,12 @@ class AllJobsAdmin(BaseJobAdmin):
                 "id": str(job.id),
                 "text": formatting.shortened(str(job), 200),
                 "url": self.link(request, MODELS[job.place], "change", quote(job.id)),
-                "path": path_html(job.task),
+                "path": cells.task(job.task),
+                "arguments": arguments_html(previews.get(job.id, "")),
                 "found": code is not None,
                 "topic": _topic(job),
-                "queue": formatting.printable(job.queue),
+                "queue": cells.queue(job.queue),
+                "worker": cells.worker(None if job.state == "ready" else job.worker, now),
                 "standing": status,
                 "progress": progress_bar(job.id, reported.get(job.id), status, in_list=True),
                 "why": job_labels.why(job, status, code),
@@ -260,121 +270,29 @@ class AllJobsAdmin(BaseJobAdmin):
                 if job.key
                 else "",
                 "holds": _holds(job, found.key),
-                "error": job_labels.error(job),
+                "error": (error := job_labels.error(job)),
+                "error_html": cells.error(job.exception, error),
                 "attempts": formatting.number(job.attempts),
                 "when": when,
                 "moment": moment,
                 "selectable": job.place != stats.DONE,
             }
 
-    # --- actions ------------------------------------------------------------------------------------------
 
-    def _actions_by_table(self, request: HttpRequest, name: str) -> dict[str, tuple[JobActionAdmin, JobAction] | None]:
-        """Map each job table to its ModelAdmin and its action called `name`, or to None if the user has no such action."""
-        found: dict[str, tuple[JobActionAdmin, JobAction] | None] = {}
-        for place in stats.OPEN:
-            try:
-                other: Any = self.admin_site.get_model_admin(MODELS[place])
-            except NotRegistered:
-                continue
-            named = [one for one in getattr(other, "job_actions", ()) if one.name == name and other.may(request, one)]
-            found[place] = (other, named[0]) if named else None
-        return found
-
-    def _handle_selection(self, request: HttpRequest, name: str) -> HttpResponse:
-        """Show the confirmation page for the action called `name` or, once confirmed, run it on each table's jobs."""
-        table_actions = self._actions_by_table(request, name)
-        if not any(table_actions.values()):
-            raise PermissionDenied
-        ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:MAX_COUNT] if (pk := parsed_id(text))]
-        jobs = stats.jobs(ids, [place for place in table_actions if self.link(request, MODELS[place])]) if ids else []
-        if not jobs:
-            text = gettext("Nothing was changed. The selected jobs have finished or no longer exist.")
-            self.message_user(request, text if ids else gettext("No jobs were selected."), messages.WARNING)
-            return HttpResponseRedirect(request.get_full_path())
-        selections = list(_group_by_table(jobs, table_actions))
-        not_applicable = len(jobs) - sum(len(one.jobs) for one in selections)
-        if request.POST.get("post") != "yes" and selections:
-            return self._confirm_selection(request, name, ids, selections, not_applicable)
-        for one in selections:
-            seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
-            counts = one.admin.carry_out(request, one.action, [job.id for job in one.jobs], seen)
-            one.admin.show_messages(request, counts)
-        for number, message_for in (
-            (not_applicable, _not_applicable_message),
-            (len(set(ids)) - len(jobs), _already_ended_message),
-        ):
-            if number:
-                self.message_user(request, message_for(number), messages.WARNING)
-        return HttpResponseRedirect(request.get_full_path())
-
-    def _confirm_selection(
-        self,
-        request: HttpRequest,
-        name: str,
-        ids: Sequence[int],
-        selections: Sequence[TableSelection],
-        not_applicable: int,
-    ) -> HttpResponse:
-        """Render the confirmation page, which also counts the selected jobs to which the action does not apply."""
-        jobs = [job for one in selections for job in one.jobs]
-        warnings = dict.fromkeys(str(one.action.warning) for one in selections)
-        first = selections[0].action
-        rows = [
-            SelectedJob(
-                formatting.printable(str(job)), job_labels.code_at(job.task, of_event=job_labels.is_event_copy(job))
-            )
-            for job in jobs[:MAX_LISTED_JOBS]
-        ]
-        context = {
-            "title": first.question(len(jobs)),
-            "crumb": first.label,
-            "warning": " ".join(warnings),
-            "button": first.button(len(jobs)),
-            "destroys": first.destroys,
-            "aside": _not_applicable_message(not_applicable) if not_applicable else "",
-            "rows": rows,
-            "not_listed": formatting.number(len(jobs) - len(rows)) if len(jobs) > len(rows) else "",
-            "hidden": [
-                *((ACTION_CHECKBOX_NAME, id) for id in ids),
-                ("action", name),
-                (SEEN_AT_FIELD, pauses().now.isoformat()),
-            ],
-            "back": request.get_full_path(),
-        }
-        return self.page(request, "confirm.html", context)
+def _load(ids: Sequence[int], places: Sequence[str]) -> list[ListedJob]:
+    return key_names.masked_jobs(stats.jobs(ids, places)) if ids else []
 
 
-def _group_by_table(
-    jobs: Sequence[ListedJob], table_actions: dict[str, tuple[JobActionAdmin, JobAction] | None]
-) -> Iterator[TableSelection]:
-    """Group the jobs by table, and omit those to which the action does not apply."""
-    for place, table_action in table_actions.items():
-        if table_action is None:
-            continue
-        admin, action = table_action
-        if fit := [job for job in jobs if job.place == place and action.applies_to(job)]:
-            yield TableSelection(admin=admin, action=action, jobs=fit)
+def _matches_text(matches: Count) -> str:
+    text = ngettext("%(number)s matching job", "%(number)s matching jobs", matches.number + matches.more)
+    return text % {"number": formatting.count(matches)}
 
 
-def _not_applicable_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s of the selected jobs is left unchanged: this action does not apply to its state, or you "
-        "do not have permission.",
-        "%(number)s of the selected jobs are left unchanged: this action does not apply to their state, or "
-        "you do not have permission.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
-def _already_ended_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s of the selected jobs had already ended and was left unchanged.",
-        "%(number)s of the selected jobs had already ended and were left unchanged.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
+def _coverage_text(found: Found) -> str:
+    if found.covered_to is None:
+        return gettext("The search reached its limit before it had covered all jobs.")
+    text = gettext("The search reached its limit. It covered the jobs enqueued since %(time)s (rows read: %(number)s).")
+    return text % {"time": formatting.timestamp(found.covered_to), "number": formatting.number(found.scanned)}
 
 
 def _topic(job: ListedJob) -> Text:

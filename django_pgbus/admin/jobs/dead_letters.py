@@ -183,7 +183,8 @@ class DeadLetterAdmin(BaseJobAdmin):
     may_hold_locks = False
     reach = "died_at"
     arrival_field = "died_at"
-    list_display = ("job", "task_path", "queue", "died", "why")
+    listed_states = ("dead",)
+    list_display = ("job", "task_and_arguments", "queue_link", "died", "why")
     list_filter = (field_filter("reason", _("reason")), EventsFilter, EventFilter, BatchFilter, QueueFilter)
     ordering = ("-died_at",)
     sortable_by = ("job", "died")
@@ -207,9 +208,9 @@ class DeadLetterAdmin(BaseJobAdmin):
     def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Also attach a summary of each row's last error, without loading its whole error history."""
         super().attach_display_data(rows)
-        errors = last_errors([row.pk for row in rows])
+        errors = _last_errors([row.pk for row in rows])
         for row in rows:
-            row.last_error = errors.get(row.pk, "")
+            row.exception, row.last_error = errors.get(row.pk, (None, ""))
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the dead letter's status, with the reason why it is not retried."""
@@ -220,7 +221,7 @@ class DeadLetterAdmin(BaseJobAdmin):
         """Return the job's last error and the reason why it became a dead letter."""
         return format_html(
             '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
-            obj.last_error,
+            obj.cells.error(obj.exception, obj.last_error),
             dead_letter_summary(obj.reason, obj.attempts),
         )
 
@@ -247,6 +248,11 @@ def _reason(letter: DeadLetter) -> str:
 
 def last_errors(ids: Sequence[int]) -> dict[int, str]:
     """Return a one-line summary of each dead letter's last error, using one query."""
+    return {pk: summary for pk, (_exception, summary) in _last_errors(ids).items()}
+
+
+def _last_errors(ids: Sequence[int]) -> dict[int, tuple[str | None, str]]:
+    """Return the exception's class path and the summary of each dead letter's last error."""
     last = KeyTransform("-1", "errors")
     rows = (
         DeadLetter.objects.using(database())
@@ -257,4 +263,4 @@ def last_errors(ids: Sequence[int]) -> dict[int, str]:
         )
     )
     found = rows.values_list("pk", "last_exception", "last_traceback")
-    return {pk: payloads.error_summary(name, text) for pk, name, text in found}
+    return {pk: (name, payloads.error_summary(name, text)) for pk, name, text in found}

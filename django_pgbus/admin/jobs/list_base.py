@@ -17,18 +17,24 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.filters import EVENT_ORDERING, filter_by_event, parse_event_id, selects_event_copies
 from django_pgbus.admin.common.lists import LinkedValueFilter
 from django_pgbus.admin.common.markup import path_html, status_html
+from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.jobs.cells import Cells, arguments_html
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
 from django_pgbus.admin.jobs.labels import code_at
 from django_pgbus.admin.jobs.progress_bar import progress_bar
+from django_pgbus.admin.jobs.search_form import STATE_GROUPS, JobSearch
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus, Text
+from django_pgbus.diagnostics.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.observability import key_names
 from django_pgbus.progress import store as progress
+from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.tasks import lifecycle
+from django_pgbus.search import argument_previews
+from django_pgbus.tasks import lifecycle, stats
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.worker.models import Worker
 
 TABLES: Final[dict[str, type[Model]]] = {
     "ready": Message,
@@ -40,6 +46,14 @@ TABLES: Final[dict[str, type[Model]]] = {
     "discarded": Archived,
     "dead": DeadLetter,
 }
+MODELS: Final[dict[str, type[Model]]] = {
+    stats.MESSAGES: Message,
+    stats.DELAYED: Delayed,
+    stats.PARKED: BlockedExecution,
+    stats.DEAD: DeadLetter,
+    stats.DONE: Archived,
+}
+MAX_SUGGESTED_QUEUES: Final = 100
 MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
     Message: _("Job %(id)s is ready or running."),
     Delayed: _("Job %(id)s is delayed."),
@@ -70,6 +84,7 @@ class JobListAdmin(EventCopiesAdmin):
     """The admin page for one job table. The URL of a job that has moved to another table redirects there."""
 
     heavy: ClassVar[tuple[str, ...]] = ("payload", "errors", "constraints")
+    listed_states: ClassVar[tuple[str, ...]] = ()  # The states that this list's search form has selected.
     search_fields = ("id",)  # Makes Django show the search box; get_search_results() does the search.
     search_help_text = _("A job ID, an event ID, or part of a task path or topic")
     sortable_by: ClassVar[tuple[str, ...]] = ("job",)
@@ -100,12 +115,67 @@ class JobListAdmin(EventCopiesAdmin):
         return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False
 
     def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Add the tabs for the job states. If the user searched for the id of a job in another table, link to that job."""
+        """Add the tabs, the search form and the rows' arguments. Link to a job that was searched for in the wrong table."""
         super().extend_list_context(request, context)
         listed: Any = context["cl"]
         context["pgbus_tabs"] = tabs(self, request, tab_of(self, request))
+        rows = listed.result_list
+        snapshot = rows[0].situation if rows else job_status.read_snapshot()
+        search = self._equivalent_search(request)
+        cells = self.cells(request, search)
+        previews = argument_previews(rows) if rows else {}
+        for row in rows:
+            row.cells, row.preview = cells, previews.get(row.pk, "")
+        if cells.jobs_url:  # Without access to the combined list, the page keeps Django's search box.
+            context["pgbus_search"] = self.search_form(request, search, rows, snapshot)
+        if not self.searches_text(listed.query):
+            context["pgbus_now"] = formatting.clock(snapshot.pauses.now)
         if not listed.result_list and (pk := parsed_id(listed.query.strip())):
             context["pgbus_elsewhere"] = self._moved_notice(request, pk)
+
+    def _equivalent_search(self, request: HttpRequest) -> JobSearch:
+        """Return the search of the combined list that comes closest to this list with its filters."""
+        chosen = request.GET.get("state") or request.GET.get("outcome") or ""
+        values = {name: clean_parameter(request.GET, name) for name in ("q", "queue")}
+        values["state"] = chosen if chosen in STATE_GROUPS else ",".join(self.listed_states)
+        return JobSearch({name: value for name, value in values.items() if value})
+
+    def visible_places(self, request: HttpRequest) -> list[str]:
+        """Return the job tables that the user may view."""
+        return [place for place, model in MODELS.items() if self.link(request, model)]
+
+    def cells(self, request: HttpRequest, search: JobSearch) -> Cells:
+        """Return the renderer of the cells whose links narrow `search`."""
+        return Cells(search=search, jobs_url=self.link(request, Message), workers_url=self.link(request, Worker))
+
+    def search_form(
+        self, request: HttpRequest, search: JobSearch, jobs: Sequence[Any], snapshot: SystemSnapshot
+    ) -> dict[str, Any]:
+        """Return the search form's context. It suggests the tasks and exceptions of `jobs`, and all queues and workers."""
+        return search.form(
+            self.link(request, Message),
+            self.visible_places(request),
+            tasks=(job.task for job in jobs),
+            queues=queue_stats.names(MAX_SUGGESTED_QUEUES),
+            exceptions=(getattr(job, "exception", None) for job in jobs),
+            workers=snapshot.workers if self.link(request, Worker) else (),
+        )
+
+    @admin.display(description=_("task"))
+    def task_and_arguments(self, obj: Any) -> SafeString:
+        """Return the task's path as a link that filters by it, and the masked arguments."""
+        return format_html("{}{}", _with_notes(obj.cells.task(obj.task), obj), arguments_html(obj.preview))
+
+    @admin.display(description=_("queue"))
+    def queue_link(self, obj: Any) -> Any:
+        """Return the queue's name as a link that filters by it."""
+        return obj.cells.queue(obj.queue)
+
+    @admin.display(description=_("worker"))
+    def worker_link(self, obj: Any) -> Any:
+        """Return the worker that runs the job or, if the job has ended, that ran it last."""
+        is_ready = self.model is Message and obj.leased_until is None
+        return obj.cells.worker(None if is_ready else obj.worker, obj.situation)
 
     @admin.display(description=_("ID"), ordering="id")
     def job(self, obj: Any) -> str:
@@ -115,13 +185,7 @@ class JobListAdmin(EventCopiesAdmin):
     @admin.display(description=_("task"))
     def task_path(self, obj: Any) -> SafeString:
         """Return the task's path, with a warning if it cannot be imported, and the topic if the job delivers an event."""
-        shown = path_html(obj.task)
-        if obj.found_task is None:
-            shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
-        if not is_copy(obj):
-            return shown
-        topic = _("without a topic") if obj.topic is None else formatting.printable(obj.topic)
-        return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic)
+        return _with_notes(path_html(obj.task), obj)
 
     @admin.display(description=_("state"))
     def state(self, obj: Any) -> SafeString:
@@ -184,3 +248,12 @@ class JobListAdmin(EventCopiesAdmin):
 
 def _import_key(row: Any) -> tuple[str, bool]:
     return row.task, is_copy(row)
+
+
+def _with_notes(shown: SafeString, obj: Any) -> SafeString:
+    if obj.found_task is None:
+        shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
+    if not is_copy(obj):
+        return shown
+    topic = _("without a topic") if obj.topic is None else formatting.printable(obj.topic)
+    return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic)

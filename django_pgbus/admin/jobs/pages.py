@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from django.contrib import admin
+from django.core.paginator import Page
 from django.db.models import Func, QuerySet, TextField
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -17,18 +18,21 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
 from django_pgbus.admin.common.filters import EventFilter, EventsFilter
+from django_pgbus.admin.common.limits import BoundedPaginator
 from django_pgbus.admin.common.lists import (
     FieldChoiceFilter,
     QueueFilter,
     RunningFilter,
     UnindexedQueueFilter,
     field_filter,
+    id_in,
 )
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import BatchFilter
+from django_pgbus.admin.jobs.search_form import FINISHED
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
 from django_pgbus.queues import stats
@@ -45,7 +49,8 @@ class MessageAdmin(AllJobsAdmin):
 
     job_actions = (HAND_BACK, DISCARD)
     actions = (HAND_BACK.as_action(), DISCARD.as_action())
-    list_display = ("job", "task_path", "queue", "state", "elapsed", "attempts")
+    listed_states = ("ready", "running")
+    list_display = ("job", "task_and_arguments", "queue_link", "state", "worker_link", "elapsed", "attempts")
     list_filter = (RunningFilter, EventsFilter, EventFilter, BatchFilter, QueueFilter)
     ordering = ("-id",)
     fieldsets = (
@@ -125,12 +130,29 @@ class MessageAdmin(AllJobsAdmin):
         return formatting.timestamp(obj.leased_until) or self.get_empty_value_display()
 
 
+class DueOrderPaginator(BoundedPaginator):
+    """Page through delayed jobs in order of their due time, which is indexed only within each queue."""
+
+    queue: str | None = None
+    latest_first = False
+
+    def page(self, number: Any) -> Page[Any]:
+        """Return a page, found by merging the first entries of each queue instead of sorting the table."""
+        number = self.validate_number(number)
+        offset = (number - 1) * self.per_page
+        ids = stats.ids_by_due_time(offset, self.per_page, queue=self.queue, latest_first=self.latest_first)
+        rows: Any = self.object_list
+        found = {row.pk: row for row in rows.filter(id_in(ids)).order_by()}
+        return Page([found[id] for id in ids if id in found], number, self)
+
+
 class DelayedAdmin(BaseJobAdmin):
     """The admin page for jobs that are due at a later time, including retries."""
 
     job_actions = (RUN_NOW, DISCARD)
     actions = (RUN_NOW.as_action(), DISCARD.as_action())
-    list_display = ("job", "task_path", "queue", "state", "due", "attempts")
+    listed_states = ("delayed",)
+    list_display = ("job", "task_and_arguments", "queue_link", "state", "due", "attempts")
     list_filter = (
         field_filter("reason", _("reason"), stats.soonest_ids, DUE_FIRST_NOTICE),
         EventsFilter,
@@ -138,7 +160,8 @@ class DelayedAdmin(BaseJobAdmin):
         BatchFilter,
         QueueFilter,
     )
-    ordering = ("-id",)
+    ordering = ("due_at",)
+    sortable_by = ("job", "due")
     fieldsets = (
         TASK_FIELDSET,
         (_("Delay"), {"fields": ("due", "queue", "priority", "enqueued")}),
@@ -154,6 +177,17 @@ class DelayedAdmin(BaseJobAdmin):
         limit = Func("errors", template="(%(expressions)s -> -1 ->> 'max_attempts')", output_field=TextField())
         rows: QuerySet[Any] = super().get_queryset(request).annotate(own_max_attempts=limit)
         return rows
+
+    def get_paginator(self, request: HttpRequest, queryset: Any, per_page: int, *args: Any, **kwargs: Any) -> Any:
+        """Use the index for a list that is sorted by due time. Other filters than the queue leave few rows to sort."""
+        first = next(iter(queryset.query.order_by), None)
+        if first not in {"due_at", "-due_at"} or any(
+            request.GET[name] for name in request.GET.keys() - {"o", "p", "queue"}
+        ):
+            return super().get_paginator(request, queryset, per_page, *args, **kwargs)
+        paginator = DueOrderPaginator(queryset, per_page, *args, **kwargs)
+        paginator.queue, paginator.latest_first = request.GET.get("queue"), first == "-due_at"
+        return paginator
 
     def has_run_now_permission(self, request: HttpRequest) -> bool:
         """Return whether the user may run jobs before they are due."""
@@ -172,7 +206,7 @@ class DelayedAdmin(BaseJobAdmin):
             return replace(status, reason=f"{status.reason} {job_labels.next_attempt(row, row.found_task)}")
         return status
 
-    @admin.display(description=_("due at"))
+    @admin.display(description=_("due at"), ordering="due_at")
     def due(self, obj: Any) -> str:
         """Return the job's due time, both as a timestamp and relative to now."""
         left = (obj.due_at - obj.situation.pauses.now).total_seconds()
@@ -206,7 +240,17 @@ class ArchivedAdmin(BaseJobAdmin):
     heavy = ("payload", "errors", "constraints", "result")
     may_hold_locks = False
     reach = "finished_at"
-    list_display = ("job", "task_path", "queue", "state", "ran_for", "attempts", "finished")
+    listed_states = (FINISHED,)
+    list_display = (
+        "job",
+        "task_and_arguments",
+        "queue_link",
+        "state",
+        "ran_for",
+        "attempts",
+        "finished",
+        "worker_link",
+    )
     list_filter = (OutcomeFilter, EventsFilter, EventFilter, BatchFilter, UnindexedQueueFilter)
     ordering = ("-finished_at",)
     sortable_by = ("job", "finished")

@@ -65,7 +65,8 @@ class ParkedAdmin(BaseJobAdmin):
     heavy = ("payload", "errors")
     reach = "parked_at"
     arrival_field = "parked_at"
-    list_display = ("job", "task_path", "queue", "state", "key_start", "waited", "due")
+    listed_states = ("parked",)
+    list_display = ("job", "task_and_arguments", "queue_link", "state", "key_start", "waited", "due")
     list_filter = (WaitsForFilter, KeyFilter, BatchFilter, UnindexedQueueFilter)
     sortable_by = ("job", "waited")
     fieldsets = (

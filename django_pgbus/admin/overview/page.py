@@ -97,6 +97,7 @@ def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
     found = read(loaders)
     return {
         "now": formatting.clock(timezone.now()),
+        "search_url": pages.get(Message, ""),
         "unread": list(_unread(found)),
         "warnings": sorted(alerts.warnings(pages, found), key=lambda warning: warning["kind"] != "lost"),
         "cards": list(cards.cards(pages, found)),

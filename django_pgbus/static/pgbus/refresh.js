@@ -3,7 +3,8 @@
  * with `data-pgbus-region`. Focus, scroll positions and open <details> elements are preserved.
  *
  * Refreshing stops while the tab is hidden or the user has paused it; the pause is remembered per tab. A region with
- * selected text is not replaced. If the user prefers reduced motion, refreshing starts paused.
+ * selected text is not replaced, and nothing is replaced while the user is choosing jobs or an action.
+ * If the user prefers reduced motion, refreshing starts paused.
  */
 (() => {
   "use strict";
@@ -12,6 +13,7 @@
   const TIMEOUT_MS = 20000;
   const KEY = "pgbus-refresh";
   const FOCUSABLE = "a[href], button, summary, input, select, textarea, [tabindex]";
+  const SCROLLING = ".pgbus-scroll, .results";
 
   const bar = document.querySelector("[data-pgbus-refresh]");
   if (!bar) return;
@@ -54,6 +56,12 @@
     return paused || ended || document.hidden;
   }
 
+  /* Return whether replacing the rows would discard a choice or close an open menu. */
+  function choosing() {
+    const within = (selector) => document.querySelector(`[data-pgbus-region] :is(${selector})`);
+    return Boolean(within("input:checked, select:focus") || within("select")?.value);
+  }
+
   function wait(milliseconds) {
     clearTimeout(timer);
     if (!rests()) timer = setTimeout(refresh, milliseconds);
@@ -66,6 +74,11 @@
 
   async function refresh() {
     if (asked || rests()) return;
+    if (choosing()) {
+      say(bar.dataset.choosing);
+      wait(INTERVAL_MS);
+      return;
+    }
     const mine = new AbortController();
     asked = mine;
     bar.classList.add("pgbus-asking");
@@ -83,7 +96,7 @@
         say(bar.dataset.failed);
       } else {
         const text = await response.text();
-        if (!mine.signal.aborted) {
+        if (!mine.signal.aborted && !choosing()) {
           take(new DOMParser().parseFromString(text, "text/html"));
           say("");
         }
@@ -123,26 +136,31 @@
   function replace(region, next) {
     const focus = region.contains(document.activeElement) ? place(region, document.activeElement) : null;
     const open = [...region.querySelectorAll("details[id][open]")].map((one) => one.id);
-    const scrolled = [...region.querySelectorAll(".pgbus-scroll")].map((one) => [one.scrollLeft, one.scrollTop]);
+    const scrolled = [...region.querySelectorAll(SCROLLING)].map((one) => [one.scrollLeft, one.scrollTop]);
     region.replaceChildren(...next.childNodes);
     for (const id of open) {
       const again = document.getElementById(id);
       if (again) again.open = true;
     }
-    region.querySelectorAll(".pgbus-scroll").forEach((one, nth) => {
+    region.querySelectorAll(SCROLLING).forEach((one, nth) => {
       if (scrolled[nth]) [one.scrollLeft, one.scrollTop] = scrolled[nth];
     });
+    region.dispatchEvent(new Event("pgbus:replaced", { bubbles: true }));
     if (focus) found(region, focus)?.focus({ preventScroll: true });
   }
 
-  /* Identify the focused element by its href and by its index among the focusable elements. */
+  /* Identify the focused element by its href or value, and by its index among the focusable elements. */
   function place(region, element) {
-    return { href: element.getAttribute("href"), nth: [...region.querySelectorAll(FOCUSABLE)].indexOf(element) };
+    return { name: nameOf(element), nth: [...region.querySelectorAll(FOCUSABLE)].indexOf(element) };
   }
 
-  function found(region, { href, nth }) {
+  function nameOf(element) {
+    return element.getAttribute("href") ?? element.getAttribute("value");
+  }
+
+  function found(region, { name, nth }) {
     const all = [...region.querySelectorAll(FOCUSABLE)];
-    const same = href === null ? [] : all.filter((one) => one.getAttribute("href") === href);
+    const same = name === null ? [] : all.filter((one) => nameOf(one) === name);
     if (same.length) return same.includes(all[nth]) ? all[nth] : same[0];
     return all[Math.min(nth, all.length - 1)];
   }
