@@ -24,8 +24,7 @@ from django_pgbus.queues.models import QueueState
 from django_pgbus.tasks.control import purging
 from django_pgbus.tasks.control.purging import QueueContents
 
-# A purge needs the same permissions as discarding the jobs in their lists.
-PURGE_PERMISSIONS: Final = ("pgbus.discard_job", "pgbus.view_message", "pgbus.view_delayed")
+PURGE_PERMISSION: Final = "pgbus.discard_job"
 TRANSACTIONS_PER_REQUEST: Final = 10
 
 

@@ -18,7 +18,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
-from django_pgbus.admin.queue_purge import PURGE_PERMISSIONS, handle_purge
+from django_pgbus.admin.queue_purge import PURGE_PERMISSION, handle_purge
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import InvalidQueue
@@ -93,7 +93,7 @@ class QueueAdmin(PgbusAdmin):
     def has_purge_permission(self, request: HttpRequest) -> bool:
         """Return whether the user may purge queues."""
         user: Any = request.user
-        return self.has_view_permission(request) and user.has_perms(PURGE_PERMISSIONS)
+        return self.has_view_permission(request) and user.has_perm(PURGE_PERMISSION)
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:

@@ -14,8 +14,8 @@ BY_WORKER = Statement(
           AND leased_until IS NOT NULL
           AND worker IS NOT NULL
     ), totals AS (
-        SELECT worker, count(*) AS number, array_agg(DISTINCT queue::text) AS queues
-        FROM held
+        SELECT worker, sum(number)::bigint AS number, array_agg(queue::text ORDER BY queue) AS queues
+        FROM (SELECT worker, queue, count(*) AS number FROM held GROUP BY worker, queue) AS per_queue
         GROUP BY worker
     )
     SELECT held.id, held.worker, held.task, held.queue, held.claimed_at, held.leased_until, held.discard_requested,

@@ -119,8 +119,6 @@ def address(model: str, view: str, places: Places) -> str:
 def needed(model: str, view: str) -> set[str]:
     if view in {"add", "delete"} and (model, view) not in CHANGES:
         return {NOBODY}
-    if view == "purge":
-        return {"view_queuestate", "view_message", "view_delayed", "discard_job"}
     if view == "discard_lock":
         return {"view_uniquenesskey", "discard_lock"}
     return {VIEWS[model], *({CHANGES[model, view]} if (model, view) in CHANGES else ())}

@@ -14,7 +14,7 @@ from tests.admin import rows
 
 pytestmark = pytest.mark.django_db
 PURGE = "/admin/pgbus/queuestate/default/purge/"
-NEEDED = ("view_queuestate", "view_message", "view_delayed", "discard_job")
+NEEDED = ("view_queuestate", "discard_job")
 
 
 def submit(client, page, url=PURGE):
@@ -61,7 +61,7 @@ def test_the_overview_and_the_queues_page_link_to_the_purge(name, admin_client):
 @pytest.mark.parametrize("missing", NEEDED)
 def test_every_permission_is_needed(missing, login):
     rows.a_message()
-    client = login(*(name for name in NEEDED if name != missing))
+    client = login("view_message", *(name for name in NEEDED if name != missing))
     assert client.post(PURGE, {"post": "yes"}).status_code == 403
     assert "/purge/" not in client.get("/admin/pgbus/").content.decode()
 
