@@ -173,9 +173,8 @@ class JobListAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("worker"))
     def worker_link(self, obj: Any) -> Any:
-        """Return the worker that runs the job or, if the job has ended, that ran it last."""
-        is_ready = self.model is Message and obj.leased_until is None
-        return obj.cells.worker(None if is_ready else obj.worker, obj.situation)
+        """Return the worker that is running the job, if any."""
+        return obj.cells.worker(obj.worker if obj.leased_until else None, obj.situation)
 
     @admin.display(description=_("ID"), ordering="id")
     def job(self, obj: Any) -> str:

@@ -241,16 +241,7 @@ class ArchivedAdmin(BaseJobAdmin):
     may_hold_locks = False
     reach = "finished_at"
     listed_states = (FINISHED,)
-    list_display = (
-        "job",
-        "task_and_arguments",
-        "queue_link",
-        "state",
-        "ran_for",
-        "attempts",
-        "finished",
-        "worker_link",
-    )
+    list_display = ("job", "task_and_arguments", "queue_link", "state", "ran_for", "attempts", "finished")
     list_filter = (OutcomeFilter, EventsFilter, EventFilter, BatchFilter, UnindexedQueueFilter)
     ordering = ("-finished_at",)
     sortable_by = ("job", "finished")

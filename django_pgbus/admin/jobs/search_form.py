@@ -138,7 +138,7 @@ class JobSearch:
             if any(stats.STATES[state] in places for state in STATE_GROUPS[name])
         }
         states.setdefault(chosen, ", ".join(str(STATE_LABELS.get(name, name)) for name in chosen.split(",")))
-        fields = (
+        fields: Sequence[tuple[str, Text, Sequence[tuple[str, Text]]]] = (
             ("task", _("Task"), _suggestions(tasks)),
             ("queue", _("Queue"), _suggestions(queues)),
             ("exception", _("Exception"), _suggestions(exceptions)),
