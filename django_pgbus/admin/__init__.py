@@ -8,6 +8,7 @@ Where each page is:
 - `overview/`: the dashboard on the app's index page.
 - `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), jobs that
   wait for a concurrency slot or a uniqueness key (`parked.py`) and dead letters (`dead_letters.py`).
+- `errors/`: failed jobs grouped by task, exception class and failing line.
 - `locks/`: uniqueness keys and concurrency slots.
 - `batches/`, `events/`, `insights/`, `schedules/`, `streams/`, `queues.py`, `workers.py`: the page of that name.
 - `common/`: base classes, query limits and formatting. Templates are in `templates/admin/pgbus/`.
@@ -32,6 +33,8 @@ from django.contrib import admin
 from django.contrib.admin.sites import AdminSite
 
 from django_pgbus.admin.batches.pages import BatchAdmin
+from django_pgbus.admin.errors.entry import Error
+from django_pgbus.admin.errors.page import ErrorsAdmin
 from django_pgbus.admin.events.page import EventsAdmin
 from django_pgbus.admin.insights.page import InsightsAdmin
 from django_pgbus.admin.jobs.dead_letters import DeadLetterAdmin
@@ -59,6 +62,7 @@ PAGES = {
     BlockedExecution: ParkedAdmin,
     Archived: ArchivedAdmin,
     DeadLetter: DeadLetterAdmin,
+    Error: ErrorsAdmin,
     Batch: BatchAdmin,
     Schedule: ScheduleAdmin,
     Subscription: EventsAdmin,  # Also shows the jobs that deliver events, and the idempotency records.

@@ -8,6 +8,7 @@ Find jobs in every state. The admin, the command line and the MCP tools share th
     masking.py      mask the sensitive values in a job's payload
     keys.py         mask the sensitive values in a job's keys
     previews.py     one line of masked arguments per job
+    errors.py       `error_groups()`, with errors_messages.py and errors_sql.py
     sql.py          the statements
 
 This package does not check permissions. Callers pass only the states that the user may see.

@@ -18,7 +18,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres.encoding import first_missing
 from django_pgbus.postgres.time_limit import CANCELED, time_limited
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.search import sql
+from django_pgbus.search import errors, sql
 from django_pgbus.search.filters import JobFilter
 from django_pgbus.search.text import Matcher
 from django_pgbus.tasks.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, PARKED, STATES
@@ -53,6 +53,8 @@ class Scan:
         self.states = list(filter.states or STATES)
         if filter.worker is not None:  # Jobs that wait have no worker.
             self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]
+        if filter.error_group:
+            self.states = [state for state in self.states if state == errors.job_state_of(filter.error_group)]
         self.places = sorted({STATES[state] for state in self.states})
         # No row can contain a character that the database's encoding lacks, and sending one would be an error.
         exact = filter.task + filter.queue + filter.exception + filter.name + filter.error_group
@@ -91,7 +93,7 @@ class Scan:
         id = self.matcher.id if self.matcher else None
         if id is None or id == MAX_JOB_ID or self._impossible:
             return None
-        return id if self._candidates(id, id + 1, 1, self._restrictions({}, 0)) else None
+        return id if self._in_error_group(self._candidates(id, id + 1, 1, self._restrictions({}, 0))) else None
 
     def _step(self, wanted: int) -> list[int]:
         """Cover the next range of ids, or the part of it that holds `wanted` matches."""
@@ -104,11 +106,11 @@ class Scan:
         )
         window = sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)
         low = floor if window.number < reach else window.low
-        limit = MAX_FETCHED_ROWS if self.matcher else min(wanted, MAX_STEP_ROWS)
+        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
         rows = self._candidates(low, self.before, limit, ids)
         stopped_at = rows[-1].id if rows and (len(rows) == limit or rows[-1].bytes >= MAX_FETCHED_BYTES) else None
         found = []
-        for row in rows:
+        for row in self._in_error_group(rows):
             if self.matcher is None or self.matcher.matches(row):
                 found.append(row.id)
                 if len(found) == wanted:
@@ -123,6 +125,13 @@ class Scan:
         affordable = int(window.number * STEP_SECONDS / max(monotonic() - started, 1e-6))
         self._reach = min(max(affordable, reach // 4, MIN_STEP_ROWS), reach * 8, MAX_STEP_ROWS)
         return found
+
+    def _in_error_group(self, rows: list[Any]) -> list[Any]:
+        """Return the rows that belong to the filter's error group, or all rows if it names none."""
+        if not self.filter.error_group:
+            return rows
+        members = errors.members_among(self.filter, [row.id for row in rows])
+        return [row for row in rows if row.id in members]
 
     def _candidates(self, low: int, before: int, limit: int, ids: dict[str, str | None]) -> list[Any]:
         filter, matcher = self.filter, self.matcher
@@ -139,7 +148,6 @@ class Scan:
             until=filter.until,
             exception=filter.exception,
             name=filter.name,
-            error_group=filter.error_group,
             pattern=matcher.pattern if matcher else "",
             id=matcher.id if matcher else None,
             plain=[key for key, code in codes if code.plain],

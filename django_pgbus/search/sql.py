@@ -173,7 +173,6 @@ CANDIDATES = Statement(
                   job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1))))
               AND (%(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0
                    OR strpos(lower(job.topic), lower(%(name)s::text)) > 0)
-              AND %(error_group)s::text = ''
               AND CASE
                   WHEN %(pattern)s::text = '' OR job.id = %(id)s::bigint THEN true
                   WHEN concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' ' WHEN job.topic IS NOT NULL

@@ -9,6 +9,7 @@ VIEWS: Final = {
     "delayed": "view_delayed",
     "archived": "view_archived",
     "deadletter": "view_deadletter",
+    "error": "view_deadletter",  # or view_delayed, for the jobs that wait for a retry
     "blockedexecution": "view_blockedexecution",
     "batch": "view_batch",
     "schedule": "view_schedule",
@@ -27,6 +28,8 @@ DECISIONS: Final = {
     ("delayed", "discard"): "discard_job",
     ("deadletter", "redrive"): "redrive_dead_letter",
     ("deadletter", "discard"): "discard_dead_letter",
+    ("error", "retry"): "redrive_dead_letter",
+    ("error", "discard"): "discard_dead_letter",
     ("blockedexecution", "run_now"): "run_job_now",
     ("blockedexecution", "discard"): "discard_job",
     ("schedule", "pause"): "pause_schedule",

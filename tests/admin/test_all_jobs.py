@@ -134,13 +134,13 @@ def test_tabs_lead_to_each_state_with_its_number(places: Places, admin_client: C
     tabs = {str(tab["label"]): tab for tab in page(admin_client).context["tabs"]}
     numbers = {label: tab["number"] for label, tab in tabs.items()}
     ones = dict.fromkeys(("Ready", "Running", "Retrying", "Parked", "Dead", "Finished"), "1")
-    assert numbers == {"All": "", "Delayed": "2", **ones}
+    assert numbers == {"All": "", "Errors": "", "Delayed": "2", **ones}
     assert [label for label, tab in tabs.items() if tab["current"]] == ["All"]
     for label, tab in tabs.items():
         response = admin_client.get(tab["url"])
         shown = response.context.get("pgbus_tabs") or response.context["tabs"]
         assert [str(one["label"]) for one in shown if one["current"]] == [label]
-        if label != "All":
+        if label not in {"All", "Errors"}:
             assert len(response.context["cl"].result_list) == int(tab["number"])
 
 
@@ -148,8 +148,8 @@ def test_only_what_a_person_may_see_is_listed(places: Places, login: Login) -> N
     client = login("view_message", "view_deadletter")
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)
     assert found(client, q=places.delayed.pk) == []
-    assert [str(tab["label"]) for tab in page(client).context["tabs"]] == ["All", "Ready", "Running", "Dead"]
     assert '<select name="action"' not in page(client).content.decode()
+    assert [str(tab["label"]) for tab in page(client).context["tabs"]] == ["All", "Ready", "Running", "Dead", "Errors"]
 
 
 # --- search ---------------------------------------------------------------------------------------------

@@ -304,7 +304,7 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
     (paused,) = [text for text in found if text.startswith("Queue reports has been paused since")]
     assert paused.endswith("and 1 job is waiting in it.")
     assert found[paused] == listed("queuestate")
-    assert found["1 job became a dead letter in the last hour."] == listed("deadletter")
+    assert found["1 job became a dead letter in the last hour."] == f"{listed('error')}?since=1h"
     assert found["1 dead letter in a stream needs attention."] == listed("streamlog")
     unknown = f"{rows.GONE} has waiting jobs, but cannot be imported on this server."
     assert found[unknown] == listed("message", f"?q={rows.GONE}")

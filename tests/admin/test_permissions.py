@@ -42,6 +42,8 @@ from django_pgbus.models import (
     UniquenessKey,
     Worker,
 )
+from django_pgbus.search import JobFilter
+from django_pgbus.search.errors import error_groups
 from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 
@@ -94,6 +96,9 @@ def address(model: str, view: str, places: Places) -> str:
     if model == "semaphore":
         held = places.lock if view == "discard_lock" else places.semaphore
         return reverse(f"admin:pgbus_{model}_{view}", query={"key": held.key, "job": places.lock.message_id})
+    if model == "error":
+        (group,) = error_groups(JobFilter(states=["dead"], task=places.dead.task)).groups
+        return reverse(f"admin:pgbus_{model}_{view}", query={"group": group.id})
     if model == "subscription":
         bound = places.subscription
         return reverse(f"admin:pgbus_{model}_{view}", query={"handler": bound.handler, "pattern": bound.pattern})
@@ -128,6 +133,8 @@ def too_little(model: str, view: str) -> list[frozenset[str]]:
     """Return, for each permission that the view needs, all the other permissions."""
     if (model, view) == LOCKS:
         return [frozenset(ALL) - {"view_semaphore", "view_uniquenesskey"}]
+    if (model, view) == ("error", "changelist"):
+        return [frozenset(ALL) - {"view_deadletter", "view_delayed"}]
     return [frozenset(ALL) - {one} for one in sorted(needed(model, view))]
 
 

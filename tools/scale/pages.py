@@ -29,6 +29,8 @@ from django_pgbus.models import (
     Subscription,
     UniquenessKey,
 )
+from django_pgbus.search import JobFilter
+from django_pgbus.search.errors import error_groups
 
 OURS: Final = "admin/pgbus/"
 CHOICES: Final = 2  # of a filter that are asked for
@@ -84,6 +86,12 @@ class Examples:
     def parked(self) -> BlockedExecution:
         """Return a parked job, so that its key has others that wait."""
         return BlockedExecution.objects.filter(waits_for="semaphore").earliest("pk")
+
+    @cached_property
+    def error_group(self) -> dict[str, str]:
+        """Return the parameters that identify the largest group of dead letters."""
+        group = error_groups(JobFilter(states=["dead"]), seconds=0).groups[0]
+        return {"group": group.id, "of": group.task}
 
     @property
     def middle(self) -> int:
@@ -141,6 +149,14 @@ class Examples:
             "pgbus_queuestate_changelist": {"": {}},
             "pgbus_schedule_add": {"": {}},
             "pgbus_schedule_upcoming": {"": {}, "second page": {"p": 2}},
+            "pgbus_error_changelist": {
+                "": {},
+                "of the last hour": {"since": "1h"},
+                "of a task": {"task": self.error_group["of"]},
+                "of no task": {"task": "no such thing"},
+            },
+            "pgbus_error_retry": {"": self.error_group},
+            "pgbus_error_discard": {"": self.error_group},
             "pgbus_worker_changelist": {"": {}},
             "pgbus_message_changelist": {
                 "of all jobs, further down": {"below": self.middle},

@@ -20,6 +20,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
 from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.insights import charts
 from django_pgbus.admin.insights.charts import Series
 from django_pgbus.diagnostics.job_status import Text
@@ -35,6 +36,7 @@ WINDOW_LABELS: Final[dict[Window, Text]] = {
     Window.DAY: _("Last 24 hours"),
     Window.WEEK: _("Last 7 days"),
 }
+WINDOW_AGES: Final = {Window.HOUR: "1h", Window.DAY: "24h", Window.WEEK: "7d"}
 RUN_CHART_TITLES: Final[dict[Window, Text]] = {
     Window.HOUR: _("Runs per minute"),
     Window.DAY: _("Runs per ten minutes"),
@@ -87,6 +89,7 @@ class InsightsAdmin(PgbusAdmin):
         tasks = stats.by_task(filters.window, MAX_TASKS + 1, filters.order, filters.task, filters.queue)
         queues = stats.by_queue(filters.window, MAX_QUEUES + 1, filters.task, filters.queue)
         points = stats.series(filters.window, filters.task, filters.queue)
+        errors_url = self.link(request, Error)
         context = {
             "title": _("Insights"),
             "windows": [
@@ -102,8 +105,8 @@ class InsightsAdmin(PgbusAdmin):
             "charts": _charts(points, filters.window) if overall.number else [],
             "nothing": not overall.number,
             "orders": {name: filters.url(order=name) for name in stats.ORDERS},
-            "tasks": _table(tasks, MAX_TASKS, filters, "task"),
-            "queues": _table(queues, MAX_QUEUES, filters, "queue"),
+            "tasks": _table(tasks, MAX_TASKS, filters, "task", errors_url),
+            "queues": _table(queues, MAX_QUEUES, filters, "queue", errors_url),
         }
         return self.page(request, "insights.html", {**context, **(extra_context or {})})
 
@@ -139,17 +142,19 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
             yield {"label": ended, "number": formatting.number(number)}
 
 
-def _table(found: Sequence[Runs], limit: int, filters: InsightFilters, by: str) -> dict[str, Any]:
+def _table(found: Sequence[Runs], limit: int, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:
     shown = found[:limit]
     return {
-        "rows": [_row(runs, filters, by) for runs in shown],
+        "rows": [_row(runs, filters, by, errors_url) for runs in shown],
         "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
     }
 
 
-def _row(runs: Runs, filters: InsightFilters, by: str) -> dict[str, Any]:
+def _row(runs: Runs, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:
     name = runs.task if by == "task" else runs.queue
     failed = ngettext("%(number)s attempt", "%(number)s attempts", runs.failed + runs.dead)
+    failures = {"task": filters.task, "queue": filters.queue, by: name, "since": WINDOW_AGES[filters.window]}
+    errors_query = urlencode({key: value for key, value in failures.items() if value})
     return {
         "name": formatting.printable(name) or gettext("others"),
         "path": path_html(name) if by == "task" and name else "",
@@ -160,6 +165,7 @@ def _row(runs: Runs, filters: InsightFilters, by: str) -> dict[str, Any]:
         "per_minute": formatting.decimal(runs.number * MINUTE / filters.window.seconds),
         "failed": formatting.percent(runs.failure_rate) if runs.number else formatting.EMPTY_VALUE,
         "failures": failed % {"number": formatting.number(runs.failed + runs.dead)} if runs.failed or runs.dead else "",
+        "errors_url": f"{errors_url}?{errors_query}" if errors_url and name else "",
         "time": formatting.age(runs.run_seconds),
         "run": [_seconds(runs.run_percentile(q)) for q in (0.5, 0.95, 0.99)],
         "longest": _seconds(runs.longest if runs.number else None),

@@ -11,6 +11,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
+from django_pgbus.admin.errors.entry import Error
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
@@ -26,6 +27,7 @@ TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
     ("retrying", _("Retrying"), Delayed, {"reason": "retry"}),
     ("parked", _("Parked"), BlockedExecution, {}),
     ("dead", _("Dead"), DeadLetter, {}),
+    ("errors", _("Errors"), Error, {}),
     ("finished", _("Finished"), Archived, {}),
 )
 
@@ -42,7 +44,7 @@ def tabs(page: Any, request: HttpRequest, current: str) -> list[dict[str, Any]]:
         {
             "label": label,
             "url": url,
-            "number": "" if counts is None or name == ALL else formatting.count(getattr(counts, name)),
+            "number": "" if counts is None or name in {ALL, "errors"} else formatting.count(getattr(counts, name)),
             "current": name == current,
         }
         for name, label, url in found

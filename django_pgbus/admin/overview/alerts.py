@@ -11,6 +11,7 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.sections import LoadedSections
+from django_pgbus.admin.errors.entry import Error
 from django_pgbus.diagnostics import problems
 from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
@@ -45,7 +46,8 @@ def warnings(pages: Pages, found: LoadedSections) -> Iterator[Alert]:
             "%(number)s jobs became dead letters in the last hour.",
             died.number,
         )
-        yield _error(pages[DeadLetter], text % {"number": formatting.count(died)})
+        url = f"{pages[Error]}?since=1h" if Error in pages else pages[DeadLetter]
+        yield _error(url, text % {"number": formatting.count(died)})
     yield from _limited(_unknown_task_alerts(pages, found.get("unknown") or ()))
     yield from _schedule_alerts(pages, found.get("schedules") or {})
     yield from _stream_alerts(pages, found.get("alarms"))

@@ -10,6 +10,7 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.sections import LoadedSections
+from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.insights import charts
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.concurrency.stats import Parked
@@ -53,7 +54,7 @@ def cards(pages: Pages, found: LoadedSections) -> Cards:
         died = found.get("died")
         note = gettext("%(number)s in the last hour") % {"number": formatting.count(died)} if died else ""
         dead = totals.dead if totals else None
-        card = _count_card(url, lambda n: ngettext("dead letter", "dead letters", n), dead, note)
+        card = _count_card(pages.get(Error, url), lambda n: ngettext("dead letter", "dead letters", n), dead, note)
         yield {**card, "alarm": bool(dead)}
     if url := pages.get(Worker):
         yield _workers(url, found.get("situation"))

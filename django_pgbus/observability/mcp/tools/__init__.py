@@ -6,6 +6,7 @@ from typing import Final
 
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.observability.mcp.tools.batches import pgbus_batches
+from django_pgbus.observability.mcp.tools.errors import pgbus_errors
 from django_pgbus.observability.mcp.tools.events import pgbus_event, pgbus_events
 from django_pgbus.observability.mcp.tools.health import pgbus_health
 from django_pgbus.observability.mcp.tools.jobs import pgbus_dead_letters, pgbus_job, pgbus_jobs
@@ -27,6 +28,7 @@ TOOLS: Final[dict[str, Tool]] = {
         pgbus_jobs,
         pgbus_job,
         pgbus_dead_letters,
+        pgbus_errors,
         pgbus_locks,
         pgbus_concurrency,
         pgbus_batches,

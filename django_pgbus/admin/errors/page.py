@@ -1,0 +1,145 @@
+"""The Errors page: dead letters and jobs that wait for a retry, grouped by task, exception class and failing line."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+from urllib.parse import urlencode
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.errors.actions import ACTIONS, LABELS, MODELS, GroupActionAdmin, described
+from django_pgbus.admin.errors.params import chosen_filters, job_filter
+from django_pgbus.admin.jobs.tabs import tabs
+from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.queues.models import Message
+from django_pgbus.search import errors
+from django_pgbus.search.errors import ErrorGroup, ErrorGroups, GroupState
+from django_pgbus.tasks.results import parsed_id
+
+GROUPS_PER_PAGE: Final = 50
+SCAN_SECONDS: Final = 0.5  # Leaves half a second for the tabs, the sample messages and rendering.
+PERIODS: Final[dict[str, Text]] = {
+    "": _("Any time"),
+    "1h": _("Last hour"),
+    "24h": _("Last 24 hours"),
+    "7d": _("Last 7 days"),
+}
+
+
+class ErrorsAdmin(GroupActionAdmin):
+    """The admin page that answers "What is failing?"."""
+
+    def visible_states(self, request: HttpRequest) -> list[GroupState]:
+        """Return the states whose jobs the user may view."""
+        return [state for state in MODELS if (page := self.jobs_page(state)) and page.has_view_permission(request)]
+
+    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Return whether the user may view dead letters or delayed jobs."""
+        return bool(self.visible_states(request))
+
+    @with_statement_timeout
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        """Show the groups, largest first."""
+        if not (states := self.visible_states(request)):
+            raise PermissionDenied
+        chosen, cursor = chosen_filters(request.GET), clean_parameter(request.GET, "cursor")
+        context: dict[str, Any] = {
+            "title": _("Errors"),
+            "tabs": tabs(self, request, "errors"),
+            "chosen": {name: formatting.printable(value) for name, value in chosen.items()},
+            "periods": [
+                {"label": label, "url": _query(chosen, since=since, until=""), "chosen": _is_period(chosen, since)}
+                for since, label in PERIODS.items()
+            ],
+        }
+        try:
+            errors.check_cursor(cursor)
+        except ValueError:
+            cursor = ""
+        try:
+            filter = job_filter(chosen, states=tuple(errors.JOB_STATES[state] for state in states))
+        except ValueError as error:
+            context["problem"] = str(error)
+        else:
+            offset = parsed_id(request.GET.get("offset", "")) or 0
+            found = errors.error_groups(
+                filter, cursor=cursor, seconds=SCAN_SECONDS, limit=GROUPS_PER_PAGE, offset=offset
+            )
+            context |= {
+                "rows": [self._row(request, group, chosen, cursor) for group in found.groups],
+                "tasks": sorted({formatting.printable(group.task) for group in found.groups}),
+                "totals": list(_totals(found, states)),
+                **_coverage(found, chosen, cursor),
+                **_paging(found, chosen, cursor, offset),
+            }
+        return self.page(request, "errors/groups.html", {**context, **(extra_context or {})})
+
+    def _row(self, request: HttpRequest, group: ErrorGroup, chosen: Mapping[str, str], cursor: str) -> dict[str, Any]:
+        jobs = {**chosen, "state": errors.JOB_STATES[group.state], "task": group.task, "error_group": group.id}
+        target = _query(chosen, group=group.id, of=group.task, cursor=cursor)
+        return {
+            **described(group),
+            "task_url": "" if "task" in chosen else _query(chosen, task=group.task),
+            "jobs_url": self.link(request, Message, **jobs),
+            "sample": str(group.sample_id),
+            "sample_url": self.link(request, MODELS[group.state], "change", group.sample_id),
+            "buttons": [
+                {"label": label, "url": self.url(name) + target, "destroys": ACTIONS[group.state, name].destroys}
+                for name, label in LABELS.items()
+                if self.may(request, group.state, name)
+            ],
+        }
+
+
+def _query(chosen: Mapping[str, str], **changes: Any) -> str:
+    return "?" + urlencode({name: value for name, value in {**chosen, **changes}.items() if value})
+
+
+def _is_period(chosen: Mapping[str, str], since: str) -> bool:
+    return chosen.get("since", "") == since and "until" not in chosen
+
+
+def _totals(found: ErrorGroups, states: Sequence[GroupState]) -> Iterator[str]:
+    texts = [(ngettext("%(number)s group", "%(number)s groups", found.total), found.total)]
+    if "dead" in states:
+        texts.append((ngettext("%(number)s dead letter", "%(number)s dead letters", found.dead), found.dead))
+    if "retrying" in states:
+        text = ngettext("%(number)s job waiting for a retry", "%(number)s jobs waiting for a retry", found.retrying)
+        texts.append((text, found.retrying))
+    return (text % {"number": formatting.number(number)} for text, number in texts)
+
+
+def _coverage(found: ErrorGroups, chosen: Mapping[str, str], cursor: str) -> dict[str, Any]:
+    """Return what a partial scan covered, and the links that continue and restart it."""
+    if found.complete and not cursor:
+        return {}
+    if cursor:
+        text = gettext("These counts cover only the next %(number)s jobs, not the newer ones on earlier pages.")
+    else:
+        text = gettext("These counts cover only the newest %(number)s jobs.")
+    sentences = [text % {"number": formatting.number(found.scanned)}]
+    if found.covered_to:
+        text = gettext("Dead letters from before %(time)s have not been read.")
+        sentences.append(text % {"time": formatting.timestamp(found.covered_to)})
+    if "retrying" in found.unfinished:
+        sentences.append(gettext("Older delayed jobs have not been read."))
+    return {
+        "coverage": sentences,
+        "continue_url": found.cursor and _query(chosen, cursor=found.cursor),
+        "restart_url": cursor and _query(chosen),
+    }
+
+
+def _paging(found: ErrorGroups, chosen: Mapping[str, str], cursor: str, offset: int) -> dict[str, str]:
+    end = offset + GROUPS_PER_PAGE
+    return {
+        "larger_url": _query(chosen, cursor=cursor, offset=max(0, offset - GROUPS_PER_PAGE)) if offset else "",
+        "smaller_url": _query(chosen, cursor=cursor, offset=end) if end < found.total else "",
+    }

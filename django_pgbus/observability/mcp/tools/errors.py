@@ -1,0 +1,125 @@
+"""The MCP tool that groups failed jobs by cause."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from django_pgbus.observability.mcp import formatting, inputs, payloads
+from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.search import JobFilter, errors, parse_time
+
+Exact = Annotated[inputs.Text, Field(description="Only jobs with exactly this value.")]
+ExceptionClass = Annotated[inputs.Text, Field(description="Only this exception: its dotted path or its class name.")]
+FailureTime = Annotated[
+    inputs.Text, Field(description="A limit on when jobs last failed: '30m', '1h' or '7d' ago, or an ISO 8601 time.")
+]
+GroupedState = Annotated[
+    Literal["dead", "retrying"] | None, Field(description="Only dead letters, or only jobs that wait for a retry.")
+]
+ScanCursor = Annotated[inputs.Text, Field(description="To read older jobs, pass `cursor` from the previous response.")]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ErrorGroupInfo:
+    """
+    Jobs in one state that failed in the same task, with the same exception class, on the same line.
+
+    `message` is the error message of the job `sample_id`, which failed last. Pass that id to pgbus_job.
+    """
+
+    id: str
+    state: Literal["dead", "retrying"]
+    task: str
+    exception: str
+    location: str
+    message: str
+    count: int
+    first: datetime
+    last: datetime
+    sample_id: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ErrorGroupList:
+    """
+    The largest of `total` error groups. `dead` and `retrying` count the jobs in all of them.
+
+    The counts cover the `scanned` rows that this call read. If `complete` is false, older jobs remain, among them the
+    dead letters from before `covered_to`: pass `cursor` to group those, and add up the counts of groups with the same id.
+    """
+
+    groups: list[ErrorGroupInfo]
+    total: int
+    dead: int
+    retrying: int
+    complete: bool
+    scanned: int
+    covered_to: datetime | None
+    cursor: str
+    redacted: str
+
+
+def pgbus_errors(
+    *,
+    task: Exact = "",
+    queue: Exact = "",
+    exception: ExceptionClass = "",
+    state: GroupedState = None,
+    since: FailureTime = "",
+    until: FailureTime = "",
+    cursor: ScanCursor = "",
+    limit: inputs.Limit = 20,
+    include_payload: inputs.IncludePayload = False,
+) -> ErrorGroupList:
+    """
+    Show what is failing: dead letters and jobs that wait for a retry, grouped by task, exception class and failing line.
+
+    The largest groups come first. Error messages can contain arguments, so they are redacted by default.
+    """
+    try:
+        errors.check_cursor(cursor)
+        filter = JobFilter(
+            states=(errors.JOB_STATES[state],) if state else (),
+            task=task,
+            queue=queue,
+            exception=exception,
+            since=parse_time(since) if since else None,
+            until=parse_time(until) if until else None,
+        )
+    except ValueError:
+        # Do not pass on the error's text, which may repeat what the client sent.
+        raise Refused(
+            "Invalid filter: `since` and `until` take '30m', '1h', '7d' or an ISO 8601 time, `since` must not be after "
+            "`until`, and `cursor` must come from the previous response."
+        ) from None
+    found = errors.error_groups(filter, cursor=cursor, limit=limit)
+    return ErrorGroupList(
+        groups=[_info(group, show_message=payloads.may_show(include_payload)) for group in found.groups],
+        total=found.total,
+        dead=found.dead,
+        retrying=found.retrying,
+        complete=found.complete,
+        scanned=found.scanned,
+        covered_to=formatting.utc(found.covered_to),
+        cursor=found.cursor,
+        redacted=payloads.why_redacted(include_payload),
+    )
+
+
+def _info(group: errors.ErrorGroup, *, show_message: bool) -> ErrorGroupInfo:
+    return ErrorGroupInfo(
+        id=group.id,
+        state=group.state,
+        task=formatting.name(group.task),
+        exception=payloads.exception_class(group.exception),
+        location=formatting.safe_text(group.location),
+        message=formatting.safe_text(group.message) if show_message else payloads.REDACTED,
+        count=group.count,
+        first=formatting.known_utc(group.first),
+        last=formatting.known_utc(group.last),
+        sample_id=group.sample_id,
+    )
