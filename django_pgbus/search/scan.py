@@ -8,6 +8,7 @@ a table (the running jobs, or a period of the archive, dead letters or parked jo
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from time import monotonic
 from typing import Any, Final
@@ -181,7 +182,7 @@ class Scan:
                     self._among[place] = sorted({*self._among[place], *arrived[place]})
         return self._among
 
-    def _in_period(self, since: datetime | None, places: list[str]) -> dict[str, list[int]]:
+    def _in_period(self, since: datetime | None, places: Sequence[str]) -> dict[str, list[int]]:
         places = [place for place in places if place in INDEXED_BY_TIME]
         if not places:
             return {}

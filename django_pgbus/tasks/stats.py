@@ -1,5 +1,5 @@
 """
-Read-only queries that list, search and count jobs in every state, for the admin and the MCP tools.
+Read-only queries that list and count jobs in every state. Filters and text search are in `django_pgbus.search`.
 
 Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
 shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
@@ -9,7 +9,7 @@ permission to see.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final, Literal
@@ -42,7 +42,6 @@ STATES: Final = {
 }
 MAX_JOB_ID: Final = 2**63 - 1
 MAX_PAGE_SIZE: Final = 50
-MAX_SCANNED_ROWS: Final = 10_000  # rows scanned per table for filters that have no index
 MAX_RECENT_ROWS: Final = 50_000  # archive rows that `recently_discarded()` scans
 
 
@@ -88,18 +87,9 @@ class ListedJob:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SearchResult:
-    """The result of a search: the matching ids in descending order, and the highest id that was not scanned (`unseen`)."""
+    """The ids of the jobs that were found, in descending order."""
 
     ids: Sequence[int] = ()
-    unseen: int | None = None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Page:
-    """A page of jobs, newest first. Pass `next` as `before` to get the next page; it is None on the last page."""
-
-    jobs: Sequence[ListedJob]
-    next: int | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -179,46 +169,7 @@ class JobCounts:
 
 def newest(places: Sequence[str], limit: int, below: int = MAX_JOB_ID) -> SearchResult:
     """Find the newest `limit` jobs in these tables (`places`) whose ids are less than `below`."""
-    return _search(_states_of(places), limit=limit, reach=limit, within=below)
-
-
-def named(text: str, places: Sequence[str], limit: int, reach: int, below: int = MAX_JOB_ID) -> SearchResult:
-    """Find jobs whose task path or topic contains `text`, among the newest `reach` jobs of each table."""
-    return (
-        SearchResult()
-        if "\x00" in text
-        else _search(_states_of(places), limit=limit, reach=reach, below=below, text=text)
-    )
-
-
-def page(
-    states: Iterable[str] = STATES,
-    *,
-    queue: str = "",
-    text: str = "",
-    before: int = MAX_JOB_ID,
-    most: int = MAX_PAGE_SIZE,
-) -> Page:
-    """
-    Return the newest jobs in these states with ids below `before`. `text` filters by task path or topic.
-
-    The scan is bounded, so a page can be short or empty even though more jobs match. Only `next=None` marks the end.
-    """
-    wanted = list(dict.fromkeys(states))
-    places = _places_of(wanted)
-    filtered = queue or text or set(wanted) != set(_states_of(places))
-    # Look up running jobs directly. They are usually the oldest in their queue, so a newest-first scan would reach them
-    # last.
-    running = queue_stats.running_ids() if wanted == ["running"] else None
-    if running is not None:
-        before = min(before, max(running, default=0) + 1)
-    reach = MAX_SCANNED_ROWS if filtered else most + 1
-    found = _search(wanted, limit=most + 1, reach=reach, within=before, queue=queue, text=text, among=running)
-    ids = [id for id in found.ids if found.unseen is None or id > found.unseen]
-    listed = [job for job in jobs(ids[:most], places) if job.state in wanted] if ids else []
-    if len(ids) > most:
-        return Page(jobs=listed, next=ids[most - 1])
-    return Page(jobs=listed, next=None if found.unseen is None else found.unseen + 1)
+    return SearchResult(ids=[id for (id,) in stats_sql.NEWEST.tuples(places=list(places), below=below, limit=limit)])
 
 
 def at_key(key: str, limit: int) -> KeyUsers:
@@ -293,41 +244,3 @@ def recently_discarded(seconds: float) -> dict[DiscardReason, Count]:
 
 def _count(number: int) -> Count:
     return Count(min(number, MAX_COUNT), number > MAX_COUNT)
-
-
-def _states_of(places: Sequence[str]) -> list[str]:
-    return [state for state, place in STATES.items() if place in places]
-
-
-def _places_of(states: Sequence[str]) -> list[str]:
-    return sorted({STATES[state] for state in states})
-
-
-def _search(
-    states: Sequence[str],
-    *,
-    limit: int,
-    reach: int,
-    within: int = MAX_JOB_ID,
-    below: int = MAX_JOB_ID,
-    queue: str = "",
-    text: str = "",
-    among: Sequence[int] | None = None,
-) -> SearchResult:
-    """
-    Find the ids of up to `limit` jobs that match the filters and have ids less than `below`.
-
-    In each job table, only the newest `reach` rows with ids less than `within` are scanned.
-    """
-    rows = stats_sql.FOUND.rows(
-        places=_places_of(states),
-        states=list(states),
-        within=within,
-        ids=among,
-        reach=reach,
-        below=below,
-        queue=queue,
-        text=text,
-        limit=limit,
-    )
-    return SearchResult(ids=[row.id for row in rows if row.id is not None], unseen=rows[0].unseen)

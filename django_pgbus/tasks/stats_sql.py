@@ -7,168 +7,55 @@ the previous page, so every page costs the same. One statement finds the ids of 
 
 from django_pgbus.postgres import Statement
 
-# Finds the ids of the jobs that match a search. State, queue and task path are not indexed, so this scans the newest
-# `reach` rows below `within` in each table. `unseen` is the highest id that the scan did not reach. A single statement
-# has one snapshot, so a job that moves between tables meanwhile is found once.
-FOUND = Statement(
+# The ids of the newest jobs. A single statement has one snapshot, so a job that moves between tables is found once.
+NEWEST = Statement(
     sql="""
-    SELECT unseen.id AS unseen, found.id
-    FROM (
-        SELECT max(next.id) AS id
-        FROM (
-            (
-                SELECT message.id
-                FROM pgbus_messages AS message
-                WHERE 'line' = ANY (%(places)s::text[])
-                  AND message.id < %(within)s::bigint
-                  AND (%(ids)s::bigint[] IS NULL OR message.id = ANY (%(ids)s::bigint[]))
-                ORDER BY message.id DESC
-                OFFSET %(reach)s::int
-                LIMIT 1
-            )
-            UNION ALL
-            (
-                SELECT delayed.id
-                FROM pgbus_delayed AS delayed
-                WHERE 'delayed' = ANY (%(places)s::text[])
-                  AND delayed.id < %(within)s::bigint
-                ORDER BY delayed.id DESC
-                OFFSET %(reach)s::int
-                LIMIT 1
-            )
-            UNION ALL
-            (
-                SELECT parked.id
-                FROM pgbus_blocked_executions AS parked
-                WHERE 'parked' = ANY (%(places)s::text[])
-                  AND parked.id < %(within)s::bigint
-                ORDER BY parked.id DESC
-                OFFSET %(reach)s::int
-                LIMIT 1
-            )
-            UNION ALL
-            (
-                SELECT archived.id
-                FROM pgbus_archive AS archived
-                WHERE 'done' = ANY (%(places)s::text[])
-                  AND archived.id < %(within)s::bigint
-                ORDER BY archived.id DESC
-                OFFSET %(reach)s::int
-                LIMIT 1
-            )
-            UNION ALL
-            (
-                SELECT letter.id
-                FROM pgbus_dead_letters AS letter
-                WHERE 'dead' = ANY (%(places)s::text[])
-                  AND letter.id < %(within)s::bigint
-                ORDER BY letter.id DESC
-                OFFSET %(reach)s::int
-                LIMIT 1
-            )
-        ) AS next
-    ) AS unseen
-    LEFT JOIN (
-        SELECT seen.id
-        FROM (
-            (
-                SELECT message.id
-                FROM (
-                    SELECT id, queue, task, topic,
-                           CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state
-                    FROM pgbus_messages
-                    WHERE 'line' = ANY (%(places)s::text[])
-                      AND id < %(within)s::bigint
-                      AND (%(ids)s::bigint[] IS NULL OR id = ANY (%(ids)s::bigint[]))
-                    ORDER BY id DESC
-                    LIMIT %(reach)s::int
-                ) AS message
-                WHERE message.id < %(below)s::bigint
-                  AND message.state = ANY (%(states)s::text[])
-                  AND (%(queue)s::text = '' OR message.queue = %(queue)s::text)
-                  AND (strpos(lower(message.task), lower(%(text)s::text)) > 0
-                       OR strpos(lower(message.topic), lower(%(text)s::text)) > 0)
-                ORDER BY message.id DESC
-                LIMIT %(limit)s::int
-            )
-            UNION ALL
-            (
-                SELECT delayed.id
-                FROM (
-                    SELECT id, queue, task, topic
-                    FROM pgbus_delayed
-                    WHERE 'delayed' = ANY (%(places)s::text[])
-                      AND id < %(within)s::bigint
-                    ORDER BY id DESC
-                    LIMIT %(reach)s::int
-                ) AS delayed
-                WHERE delayed.id < %(below)s::bigint
-                  AND (%(queue)s::text = '' OR delayed.queue = %(queue)s::text)
-                  AND (strpos(lower(delayed.task), lower(%(text)s::text)) > 0
-                       OR strpos(lower(delayed.topic), lower(%(text)s::text)) > 0)
-                ORDER BY delayed.id DESC
-                LIMIT %(limit)s::int
-            )
-            UNION ALL
-            (
-                SELECT parked.id
-                FROM (
-                    SELECT id, queue, task, topic
-                    FROM pgbus_blocked_executions
-                    WHERE 'parked' = ANY (%(places)s::text[])
-                      AND id < %(within)s::bigint
-                    ORDER BY id DESC
-                    LIMIT %(reach)s::int
-                ) AS parked
-                WHERE parked.id < %(below)s::bigint
-                  AND (%(queue)s::text = '' OR parked.queue = %(queue)s::text)
-                  AND (strpos(lower(parked.task), lower(%(text)s::text)) > 0
-                       OR strpos(lower(parked.topic), lower(%(text)s::text)) > 0)
-                ORDER BY parked.id DESC
-                LIMIT %(limit)s::int
-            )
-            UNION ALL
-            (
-                SELECT archived.id
-                FROM (
-                    SELECT id, queue, task, topic, outcome AS state
-                    FROM pgbus_archive
-                    WHERE 'done' = ANY (%(places)s::text[])
-                      AND id < %(within)s::bigint
-                    ORDER BY id DESC
-                    LIMIT %(reach)s::int
-                ) AS archived
-                WHERE archived.id < %(below)s::bigint
-                  AND archived.state = ANY (%(states)s::text[])
-                  AND (%(queue)s::text = '' OR archived.queue = %(queue)s::text)
-                  AND (strpos(lower(archived.task), lower(%(text)s::text)) > 0
-                       OR strpos(lower(archived.topic), lower(%(text)s::text)) > 0)
-                ORDER BY archived.id DESC
-                LIMIT %(limit)s::int
-            )
-            UNION ALL
-            (
-                SELECT letter.id
-                FROM (
-                    SELECT id, queue, task, topic
-                    FROM pgbus_dead_letters
-                    WHERE 'dead' = ANY (%(places)s::text[])
-                      AND id < %(within)s::bigint
-                    ORDER BY id DESC
-                    LIMIT %(reach)s::int
-                ) AS letter
-                WHERE letter.id < %(below)s::bigint
-                  AND (%(queue)s::text = '' OR letter.queue = %(queue)s::text)
-                  AND (strpos(lower(letter.task), lower(%(text)s::text)) > 0
-                       OR strpos(lower(letter.topic), lower(%(text)s::text)) > 0)
-                ORDER BY letter.id DESC
-                LIMIT %(limit)s::int
-            )
-        ) AS seen
-        ORDER BY seen.id DESC
+    (
+        SELECT id
+        FROM pgbus_messages
+        WHERE 'line' = ANY (%(places)s::text[])
+          AND id < %(below)s::bigint
+        ORDER BY id DESC
         LIMIT %(limit)s::int
-    ) AS found ON true
-    ORDER BY found.id DESC
+    )
+    UNION ALL
+    (
+        SELECT id
+        FROM pgbus_delayed
+        WHERE 'delayed' = ANY (%(places)s::text[])
+          AND id < %(below)s::bigint
+        ORDER BY id DESC
+        LIMIT %(limit)s::int
+    )
+    UNION ALL
+    (
+        SELECT id
+        FROM pgbus_blocked_executions
+        WHERE 'parked' = ANY (%(places)s::text[])
+          AND id < %(below)s::bigint
+        ORDER BY id DESC
+        LIMIT %(limit)s::int
+    )
+    UNION ALL
+    (
+        SELECT id
+        FROM pgbus_archive
+        WHERE 'done' = ANY (%(places)s::text[])
+          AND id < %(below)s::bigint
+        ORDER BY id DESC
+        LIMIT %(limit)s::int
+    )
+    UNION ALL
+    (
+        SELECT id
+        FROM pgbus_dead_letters
+        WHERE 'dead' = ANY (%(places)s::text[])
+          AND id < %(below)s::bigint
+        ORDER BY id DESC
+        LIMIT %(limit)s::int
+    )
+    ORDER BY id DESC
+    LIMIT %(limit)s::int
     """
 )
 

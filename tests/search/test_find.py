@@ -11,13 +11,14 @@ from django.db import OperationalError, connection
 from django.utils import timezone
 
 from django_pgbus.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time, scan
-from django_pgbus.tasks import payload
+from django_pgbus.tasks import payload, stats
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db
 
 MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
 NOOP = "tests.jobs.noop"
+NO_RESTRICTIONS = dict.fromkeys(["line_ids", "parked_ids", "done_ids", "dead_ids"])
 ORDER = UUID("0192b3f4-aaaa-7000-8000-0123456789ab")
 
 
@@ -115,6 +116,8 @@ def test_events_match_by_payload_topic_id_and_own_headers():
 def test_every_job_is_listed_once(limit, seconds):
     made = [make(queue=queue) for queue in ("a", "ab") for make in MAKERS][::-1]
     assert ids(limit, seconds) == [one.pk for one in made]
+    assert ids(limit, seconds, name="IMPORT_ORDER") == [one.pk for one in made]
+    assert ids(limit, seconds, name="nowhere") == []
     assert ids(limit, seconds, queue="a") == [one.pk for one in made if one.queue == "a"]
 
 
@@ -268,3 +271,29 @@ def test_a_step_that_times_out_is_retried_once_with_fewer_rows(failures):
             with pytest.raises(OperationalError):
                 find(JobFilter())
     assert ids() == [made.pk]  # The caller's transaction is still usable.
+
+
+def test_finished_jobs_are_told_apart_by_outcome():
+    succeeded, discarded, skipped = (rows.an_archived(outcome=one).pk for one in ("succeeded", "discarded", "skipped"))
+    assert ids(states=["succeeded"]) == [succeeded]
+    assert ids(states=["discarded", "skipped"]) == [skipped, discarded]
+
+
+def test_a_name_matches_topics_and_fetches_no_payload():
+    rows.a_message()
+    copy = rows.a_message(**rows.event(topic="orders.created"))
+    assert ids(name="ORDERS.c") == [copy.pk]
+    (row,) = scan.Scan(JobFilter(name="ORDERS.c"))._candidates(0, stats.MAX_JOB_ID, 9, NO_RESTRICTIONS)
+    assert (row.payload, row.errors) == (None, None)
+
+
+def test_a_job_that_left_its_state_during_the_search_is_not_listed(monkeypatch):
+    moved, stays = rows.a_message(), rows.a_message()
+    read = stats.jobs
+
+    def later(*asked):
+        type(moved).objects.filter(pk=moved.pk).update(leased_until=rows.now(), worker=uuid4())
+        return read(*asked)
+
+    monkeypatch.setattr(stats, "jobs", later)
+    assert [one.id for one in find(JobFilter(states=["ready"])).jobs] == [stays.pk]

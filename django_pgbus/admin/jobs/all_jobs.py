@@ -334,5 +334,4 @@ def _query_tables(
                 text = gettext("Not shown because the query took too long: %(place)s.") % {"place": TABLE_LABELS[place]}
                 notes.append({"text": text, "url": ""})
         ids = {id for result in results for id in result.ids}
-        unseen = max((result.unseen for result in results if result.unseen is not None), default=None)
-        return SearchResult(ids=sorted(ids, reverse=True)[: PER_PAGE + 1], unseen=unseen), notes
+        return SearchResult(ids=sorted(ids, reverse=True)[: PER_PAGE + 1]), notes
