@@ -17,7 +17,7 @@ import pkgutil
 import re
 import sys
 import tomllib
-from argparse import SUPPRESS, Action
+from argparse import SUPPRESS, Action, ArgumentParser, _SubParsersAction
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import MISSING, fields
 from datetime import timedelta
@@ -142,9 +142,19 @@ def commands() -> str:
             parts.append(f"## {name}\n\nAn alias of [{home}](#{home}), for projects where another app uses that name.")
             continue
         parser = command.create_parser("manage.py", name)
-        rows = [_option(action) for action in parser._actions if action.dest not in common]
-        parts.append(f"## {name}\n\n{command.help}" + ("\n\n" + _table(("Option", "Meaning"), rows) if rows else ""))
+        parts += _command(f"## {name}", parser, common)
     return "\n\n".join(parts)
+
+
+def _command(heading: str, parser: ArgumentParser, common: set[str]) -> Iterator[str]:
+    """Yield the section of a command, followed by a subsection for each of its subcommands."""
+    yield f"{heading}\n\n{parser.description}"
+    groups = [action for action in parser._actions if isinstance(action, _SubParsersAction)]
+    if rows := [_option(action) for action in parser._actions if action.dest not in common and action not in groups]:
+        yield _table(("Option", "Meaning"), rows)
+    for group in groups:
+        for name, subparser in group.choices.items():
+            yield from _command(f"#{heading} {name}", subparser, common)
 
 
 def _commands() -> Iterator[str]:
@@ -154,8 +164,10 @@ def _commands() -> Iterator[str]:
 def _option(action: Action) -> tuple[str, str]:
     metavar = action.metavar or action.dest.upper() if action.nargs != 0 else ""
     names = ", ".join(f"`{name}`" for name in action.option_strings) or f"`{action.dest}`"
+    if not action.option_strings and action.metavar:
+        names = ""
     default = "" if action.default in (None, False, SUPPRESS) else f" Default: `{action.default}`."
-    return f"{names}{f' *{metavar}*' if metavar else ''}", f"{action.help or ''}{default}"
+    return f"{names}{f' *{metavar}*' if metavar else ''}".strip(), f"{action.help or ''}{default}"
 
 
 # --- checks -------------------------------------------------------------------------------------------

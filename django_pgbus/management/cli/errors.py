@@ -1,0 +1,86 @@
+"""`pgbus errors`: the failed jobs, grouped by task, exception and failing line."""
+
+from __future__ import annotations
+
+import time
+from argparse import ArgumentParser
+from typing import Final
+
+from django_pgbus.management.cli import options as shared
+from django_pgbus.management.cli import text
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.search.errors import ErrorGroup, error_groups
+
+STATES: Final = ("dead", "delayed")
+
+
+def _declare(parser: ArgumentParser) -> None:
+    shared.add_filters(parser, states=STATES, default="both; `delayed` means waiting for a retry", search=False)
+    shared.add_limit(parser, "groups", 20)
+    shared.add_scan_options(parser)
+
+
+def _run(terminal: Terminal, options: Options) -> None:
+    limit, deadline = shared.limit(options), shared.deadline(options)
+    filter = shared.job_filter(options, allowed=STATES)
+    try:
+        found = error_groups(filter, cursor=shared.string(options, "cursor"))
+    except ValueError as error:
+        raise UsageError(str(error)) from error
+    while not found.complete and time.monotonic() < deadline:
+        terminal.progress(f"Read {text.counted(found.scanned, 'job')}.")
+        found = found.merged(error_groups(filter, cursor=found.cursor))
+    document = {
+        "groups": [_group(group) for group in found.groups[:limit]],
+        "more": found.total > limit,
+        "scanned": found.scanned,
+        "cursor": found.cursor or None,
+    }
+    terminal.result(document, _render)
+    if terminal.as_json:
+        return
+    if not found.complete:
+        terminal.note(
+            f"The counts cover only the newest {text.counted(found.scanned, 'job')}. Raise --timeout, or count the "
+            f"older ones with --cursor={found.cursor}"
+        )
+    elif not found.groups:
+        shared.explain_no_match(terminal, filter)
+
+
+def _group(group: ErrorGroup) -> Document:
+    return {
+        "id": group.id,
+        "state": group.state,
+        "count": group.count,
+        "task": group.task,
+        "exception": group.exception,
+        "message": group.message,
+        "location": group.location or None,
+        "first_at": group.first,
+        "last_at": group.last,
+        "job": group.sample_id,
+    }
+
+
+def _render(terminal: Terminal, document: Document) -> None:
+    for index, group in enumerate(document["groups"]):
+        if index:
+            terminal.line()
+        terminal.line(f"{group['count']:,} {group['state']}: {group['task']}")
+        terminal.line(f"  {text.error_line(group['exception'], group['message'])}")
+        if group["location"]:
+            terminal.line(f"  at {group['location']}")
+        terminal.line(f"  first {text.timestamp(group['first_at'])}, last {text.timestamp(group['last_at'])}")
+        terminal.line(f"  group {group['id']}, latest job {group['job']}")
+    if document["more"]:
+        terminal.note("There are more groups. Raise --limit to see them.")
+
+
+ERRORS: Final = Subcommand(
+    name="errors",
+    help="Group the failed jobs by task, exception and failing line, largest group first.",
+    declare=_declare,
+    run=_run,
+)

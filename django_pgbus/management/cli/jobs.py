@@ -1,0 +1,121 @@
+"""`pgbus jobs`: list and search jobs in every state."""
+
+from __future__ import annotations
+
+import time
+from argparse import ArgumentParser
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+from django_pgbus import search
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.job_status import SystemSnapshot
+from django_pgbus.management.cli import options as shared
+from django_pgbus.management.cli import text
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.observability.mcp.job_status import describe_status
+from django_pgbus.tasks import stats
+from django_pgbus.tasks.discovery import autodiscover
+from django_pgbus.tasks.stats import JobDetails, ListedJob
+
+PAGE_SIZE: Final = 2_000
+DELAYED: Final = ("delayed",)
+
+
+def _declare(parser: ArgumentParser) -> None:
+    shared.add_filters(parser, states=tuple(stats.STATES), default="all")
+    parser.add_argument("--soonest", action="store_true", help="List only delayed jobs, sorted by due time.")
+    shared.add_limit(parser, "jobs", 20)
+    shared.add_scan_options(parser)
+
+
+def _run(terminal: Terminal, options: Options) -> None:
+    limit, deadline, cursor = shared.limit(options), shared.deadline(options), shared.string(options, "cursor")
+    soonest = options["soonest"]
+    filter = shared.job_filter(options, allowed=DELAYED, default=DELAYED) if soonest else shared.job_filter(options)
+    autodiscover(send_signal=False)  # The entries of a consumer whose module is not imported would be masked.
+    jobs: list[ListedJob] = []
+    scanned = 0
+    while True:
+        try:
+            found = search.find(
+                filter, cursor=cursor, limit=PAGE_SIZE if soonest else min(limit - len(jobs), PAGE_SIZE)
+            )
+        except ValueError as error:
+            raise UsageError(str(error)) from error
+        jobs += found.jobs
+        if soonest:  # The search runs in id order, so any page may hold the job that is due first.
+            jobs = sorted(jobs, key=lambda job: (job.due_at, job.id))[:limit]
+        cursor, scanned, full = found.cursor, scanned + found.scanned, len(jobs) >= limit and not soonest
+        if not cursor or full or time.monotonic() >= deadline:
+            break
+        terminal.progress(f"Read {text.counted(scanned, 'job')}.")
+    snapshot = job_status.read_snapshot()
+    document = {
+        "jobs": list(_described(jobs, snapshot)),
+        "scanned": scanned,
+        "covered_to": found.covered_to,
+        "cursor": cursor or None,
+    }
+    terminal.result(document, partial(_render, snapshot.pauses.now))
+    if terminal.as_json:
+        return
+    if cursor and full:
+        terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={cursor}")
+    elif cursor:
+        back_to = f", back to {text.timestamp(found.covered_to)}" if found.covered_to else ""
+        terminal.note(f"Time ran out after {text.counted(scanned, 'job')}{back_to}. Continue with --cursor={cursor}")
+    elif not jobs:
+        shared.explain_no_match(terminal, filter)
+
+
+def _described(jobs: Sequence[ListedJob], snapshot: SystemSnapshot) -> Iterator[Document]:
+    for start in range(0, len(jobs), stats.MAX_PAGE_SIZE):
+        page = jobs[start : start + stats.MAX_PAGE_SIZE]
+        previews = search.argument_previews(page)
+        for job in page:
+            yield {**summary(job, snapshot), "arguments": previews.get(job.id, ""), "exception": job.exception}
+
+
+def summary(job: ListedJob | JobDetails, snapshot: SystemSnapshot) -> Document:
+    """Return the fields that `jobs` and `show` have in common."""
+    status = describe_status(job, snapshot)
+    return {
+        "id": job.id,
+        "task": job.task,
+        "queue": job.queue,
+        "state": job.state,
+        "status": status.state,
+        "reason": status.reason,
+        "priority": job.priority,
+        "attempts": job.attempts,
+        "enqueued_at": job.enqueued_at,
+        "since": job.since,
+        "due_at": job.due_at,
+        "worker": snapshot.name_of(job.worker) if job.worker and job.state != "ready" else None,
+        "batch": job.batch_id,
+        "topic": job.topic,
+        "event_id": job.event_id,
+    }
+
+
+def _render(now: datetime, terminal: Terminal, document: Document) -> None:
+    if document["jobs"]:
+        terminal.table(
+            (">id", "status", "~task", "queue", "when", "error", "~arguments"),
+            (
+                (
+                    *(job[field] for field in ("id", "status", "task", "queue")),
+                    text.relative(job["due_at"] or job["since"] or job["enqueued_at"], now),
+                    text.error_line(job["exception"]),
+                    job["arguments"],
+                )
+                for job in document["jobs"]
+            ),
+        )
+
+
+JOBS: Final = Subcommand(name="jobs", help="List or search jobs, newest first.", declare=_declare, run=_run)

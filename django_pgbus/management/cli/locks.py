@@ -1,0 +1,129 @@
+"""`pgbus locks`: the uniqueness, concurrency and rate keys that are in use."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Final
+
+from django_pgbus.concurrency import stats as concurrency_stats
+from django_pgbus.management.cli import options as shared
+from django_pgbus.management.cli import text
+from django_pgbus.management.cli.base import Document, Options, Subcommand
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.observability import key_names
+from django_pgbus.postgres.keys import stored
+from django_pgbus.queues.stats import Count
+from django_pgbus.rates import stats as rate_stats
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.uniqueness import stats as uniqueness_stats
+
+MAX_KEYS: Final = rate_stats.MAX_KEYS
+HOLDERS_SHOWN: Final = 5
+
+
+def _declare(parser: ArgumentParser) -> None:
+    parser.add_argument("--key", help="Only this key. A key that contains a sensitive argument is never found.")
+
+
+def _run(terminal: Terminal, options: Options) -> None:
+    key = shared.string(options, "key")
+    found = {"unique": _unique(key), "concurrency": _concurrency(key), "rates": _rates(key)}
+    if key:  # A match would confirm a guess at the masked part.
+        found = {kind: [row for row in rows if MASK not in row["key"]] for kind, rows in found.items()}
+    terminal.result({**found, "more": any(len(rows) >= MAX_KEYS for rows in found.values())}, _render)
+
+
+def _unique(key: str) -> list[Document]:
+    locks = key_names.masked_locks(uniqueness_stats.locks(key, MAX_KEYS))
+    waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
+    return [
+        {
+            "key": lock.name or lock.key,
+            "strategy": lock.strategy,
+            "job": None if lock.of_batch else lock.message,
+            "batch": lock.message if lock.of_batch else None,
+            "held_seconds": lock.held_for,
+            "parked": waiting.get(lock.key, Count(0)),
+        }
+        for lock in locks
+    ]
+
+
+def _concurrency(key: str) -> list[Document]:
+    keys = concurrency_stats.describe_keys(sorted({key, stored(key)})) if key else concurrency_stats.busiest(MAX_KEYS)
+    return [
+        {
+            "key": one.name or one.key,
+            "limit": one.capacity,
+            "slots": one.slots,
+            "jobs": [holder.message for holder in one.holders],
+            "parked": one.parked,
+            "longest_wait_seconds": one.oldest,
+        }
+        for one in key_names.masked_limits([one for one in keys if one.slots or one.parked])
+    ]
+
+
+def _rates(key: str) -> list[Document]:
+    keys = rate_stats.keys(sorted({key, stored(key)}) if key else None)
+    masked = key_names.names_of([one.sample for one in keys if one.sample is not None])
+    return [
+        {
+            "key": masked.get(one.key, one.name) or one.key,
+            "limit": one.rate.to if one.rate else None,
+            "per_seconds": one.rate.seconds if one.rate else None,
+            "next_start_seconds": max(0.0, one.next_in),
+            "parked": one.waiting,
+        }
+        for one in keys
+        if one.rate or one.waiting
+    ]
+
+
+def _render(terminal: Terminal, locks: Document) -> None:
+    tables = {
+        ("~unique key", "strategy", "held by", ">held for", ">parked"): [
+            (
+                one["key"],
+                one["strategy"],
+                f"job {one['job']}" if one["job"] else f"batch {one['batch']}",
+                text.duration(one["held_seconds"]),
+                one["parked"],
+            )
+            for one in locks["unique"]
+        ],
+        ("~concurrency key", ">slots", ">limit", ">parked", ">longest wait", "held by jobs"): [
+            (
+                *(one[field] for field in ("key", "slots", "limit", "parked")),
+                text.duration(one["longest_wait_seconds"]),
+                ", ".join(map(str, one["jobs"][:HOLDERS_SHOWN])) + (", …" if one["jobs"][HOLDERS_SHOWN:] else ""),
+            )
+            for one in locks["concurrency"]
+        ],
+        ("~rate key", "limit", ">parked", ">next start in"): [
+            (
+                one["key"],
+                one["limit"] and f"{one['limit']:,} per {one['per_seconds']:g} s",
+                one["parked"],
+                text.duration(one["next_start_seconds"]),
+            )
+            for one in locks["rates"]
+        ],
+    }
+    filled = [(head, rows) for head, rows in tables.items() if rows]
+    for index, (head, rows) in enumerate(filled):
+        if index:
+            terminal.line()
+        terminal.table(head, rows)
+    if not filled:
+        terminal.note("No keys found.")
+    if locks["more"]:
+        terminal.note(f"At most {MAX_KEYS} keys of each kind are listed. Use --key to look up another.")
+
+
+LOCKS: Final = Subcommand(
+    name="locks",
+    help="List the uniqueness, concurrency and rate keys in use, with the jobs that hold them.",
+    declare=_declare,
+    run=_run,
+)

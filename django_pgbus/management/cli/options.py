@@ -1,0 +1,191 @@
+"""
+Declare and check the options that several subcommands share.
+
+Values are checked here and not by argparse, because `call_command()` passes keyword arguments around the parser.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from argparse import ArgumentParser
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from typing import Any, Final
+from uuid import UUID
+
+from django_pgbus.management.cli import text
+from django_pgbus.management.cli.base import Options, UsageError
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.reprs import short_repr
+from django_pgbus.search import JobFilter, errors, parse_time
+from django_pgbus.tasks.stats import MAX_JOB_ID, STATES
+from django_pgbus.worker import stats as worker_stats
+
+FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search", "worker", "group")
+MAX_LIMIT: Final = 100_000
+SCAN_SECONDS: Final = 10
+MAX_SCAN_SECONDS: Final = 3600
+DURATION: Final = re.compile(r"([0-9]{1,6})([smhd])")
+UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+
+
+def add_filters(parser: ArgumentParser, *, states: Sequence[str], default: str, search: bool = True) -> None:
+    """Add the filters of the admin's job list. `default` describes the states that apply without --state."""
+    add = parser.add_argument
+    add(
+        "--state",
+        action="append",
+        help=f"Only jobs in these states, separated by commas: {', '.join(states)}. Defaults to {default}.",
+    )
+    add("--task", metavar="PATH", help="Only jobs of the task or handler with exactly this dotted path.")
+    add("--queue", help="Only jobs in this queue.")
+    add(
+        "--since",
+        metavar="TIME",
+        help="Only jobs that entered their state since this time: `30m`, `1h` or `7d` ago, or ISO 8601.",
+    )
+    add("--until", metavar="TIME", help="Only jobs that entered their state before this time.")
+    add("--error", metavar="CLASS", help="Only jobs whose last error has this class name or dotted path.")
+    if search:
+        add("--search", metavar="TEXT", help="Only jobs with this text in their id, task, keys, arguments or error.")
+    add("--worker", help="Only jobs of the worker with this name or id.")
+    add("--group", metavar="ID", help="Only jobs in this error group, as listed by `pgbus errors`.")
+
+
+def add_confirmation(parser: ArgumentParser) -> None:
+    """Add the options of a subcommand that changes many jobs."""
+    parser.add_argument("-y", "--yes", action="store_true", help="Do not ask for confirmation.")
+    parser.add_argument("--dry-run", action="store_true", help="Show how many jobs would change, and change nothing.")
+
+
+def add_limit(parser: ArgumentParser, what: str, default: int) -> None:
+    """Add --limit."""
+    parser.add_argument("--limit", metavar="N", default=default, help=f"The most {what} to list.")
+
+
+def add_scan_options(parser: ArgumentParser) -> None:
+    """Add the options that bound and continue a scan."""
+    parser.add_argument(
+        "--timeout", metavar="SECONDS", default=SCAN_SECONDS, help="Stop reading after about this long."
+    )
+    parser.add_argument("--cursor", help="Continue where an earlier call with the same filters stopped.")
+
+
+def deadline(options: Options) -> float:
+    """Return the `time.monotonic()` at which --timeout ends. A scan always takes its first step."""
+    return time.monotonic() + integer(options["timeout"], "--timeout", 0, MAX_SCAN_SECONDS)
+
+
+def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
+    """Say that no job matches, and name the likely cause if there is one."""
+    states = f" in state {' or '.join(filter.states)}" if filter.states else ""
+    hint = " --task expects the whole dotted path." if filter.task and "." not in filter.task else ""
+    terminal.note(f"No matching jobs{states}.{hint}")
+
+
+def has_filter(options: Options) -> bool:
+    """Return whether any filter was given."""
+    return any(options[name] is not None for name in FILTERS)
+
+
+def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), default: Sequence[str] = ()) -> JobFilter:
+    """Return the filter that the options describe."""
+    states = _states(options["state"], allowed) or tuple(default)
+    values = {name: string(options, name) for name in ("task", "queue", "error", "search", "group")}
+    since, until = _past(options, "since"), _past(options, "until")
+    if since and until and since > until:
+        raise UsageError(f"--since must be before --until, got {text.timestamp(since)} and {text.timestamp(until)}.")
+    try:
+        if values["group"]:
+            errors.state_of(values["group"])  # Otherwise a mistyped id would only match nothing.
+        return JobFilter(
+            states=states,
+            task=values["task"],
+            queue=values["queue"],
+            exception=values["error"],
+            text=values["search"],
+            error_group=values["group"],
+            since=since,
+            until=until,
+            worker=_worker(string(options, "worker")),
+        )
+    except ValueError as error:
+        raise UsageError(str(error)) from error
+
+
+def string(options: Options, name: str) -> str:
+    """Return a text option, or "" if it was not given."""
+    if options.get(name) is None:
+        return ""
+    value = str(options[name])
+    # An unset shell variable must not turn `cancel --task "$TASK"` into a command that cancels every job.
+    if not value.strip():
+        raise UsageError(f"--{name} must not be empty.")
+    if re.search("[\x00\ud800-\udfff]", value):
+        raise UsageError(f"--{name} must be valid Unicode without NUL characters, got {short_repr(value)}.")
+    return value
+
+
+def integer(value: Any, name: str, low: int, high: int) -> int:
+    """Return `value` as an integer from `low` to `high`."""
+    if not re.fullmatch(r"-?[0-9]{1,19}", str(value)) or not low <= int(value) <= high:
+        raise UsageError(f"{name} must be an integer from {low:,} to {high:,}, got {short_repr(value)}.")
+    return int(value)
+
+
+def limit(options: Options) -> int:
+    """Return --limit."""
+    return integer(options["limit"], "--limit", 1, MAX_LIMIT)
+
+
+def job_id(value: Any) -> int:
+    """Return a job id. It may start with "#", as in the admin."""
+    return integer(str(value).removeprefix("#"), "A job id", 1, MAX_JOB_ID)
+
+
+def future(options: Options, name: str) -> datetime | timedelta | None:
+    """Return an option that is a duration from now or a time."""
+    if not (value := string(options, name)):
+        return None
+    if match := DURATION.fullmatch(value):
+        return timedelta(seconds=int(match[1]) * UNIT_SECONDS[match[2]])
+    try:
+        return text.aware(datetime.fromisoformat(value))
+    except ValueError:
+        raise UsageError(
+            f"--{name.replace('_', '-')} must be a duration such as 30s, 10m, 2h or 1d, or an ISO 8601 time, "
+            f"got {short_repr(value)}."
+        ) from None
+
+
+def _past(options: Options, name: str) -> datetime | None:
+    value = string(options, name)
+    try:
+        return parse_time(value) if value else None
+    except ValueError as error:
+        raise UsageError(f"--{name}: {error}") from error
+
+
+def _states(given: str | Sequence[str] | None, allowed: Sequence[str]) -> tuple[str, ...]:
+    if given is None:
+        return ()
+    states = [state.strip() for state in (given if isinstance(given, str) else ",".join(given)).split(",")]
+    for state in states:
+        if state not in allowed:
+            raise UsageError(f"--state must be one of {', '.join(allowed)}, got {short_repr(state)}.")
+    return tuple(dict.fromkeys(states))
+
+
+def _worker(given: str) -> UUID | None:
+    if not given:
+        return None
+    try:
+        return UUID(given)
+    except ValueError:
+        ids = [worker.id for worker in worker_stats.workers() if worker.name == given]
+    if len(ids) != 1:
+        raise UsageError(
+            f"Expected one worker named {short_repr(given)}, found {len(ids)}. Pass an id from `pgbus workers --json`."
+        )
+    return ids[0]

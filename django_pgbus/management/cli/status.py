@@ -1,0 +1,133 @@
+"""`pgbus status`: the overall health and the job counts of each queue."""
+
+from __future__ import annotations
+
+import time
+from argparse import ArgumentParser
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from django.db import connections
+
+from django_pgbus.conf import database
+from django_pgbus.diagnostics.health import health_report
+from django_pgbus.management.cli import options as shared
+from django_pgbus.management.cli import text
+from django_pgbus.management.cli.base import Document, Options, Subcommand
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.postgres.retrying import CONNECTION_ERRORS
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.stats import QueueStats
+from django_pgbus.worker import stats as worker_stats
+from django_pgbus.worker.stats import Health, WorkerStats
+
+WATCH_SECONDS: Final = 2
+MAX_WATCH_SECONDS: Final = 3600
+
+
+def _declare(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--watch",
+        nargs="?",
+        const=WATCH_SECONDS,
+        metavar="SECONDS",
+        help=f"Refresh until Ctrl-C, every {WATCH_SECONDS} seconds unless a number is given.",
+    )
+
+
+def _run(terminal: Terminal, options: Options) -> None:
+    watch = options["watch"]
+    if watch is None or watch is False:
+        terminal.result(_read(), _render)
+        return
+    seconds = WATCH_SECONDS if watch is True else shared.integer(watch, "--watch", 1, MAX_WATCH_SECONDS)
+    document: Document | None = _read()  # If the first read fails, the settings are probably wrong, so give up.
+    with suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop watching.
+        while True:
+            if document is not None:
+                terminal.clear()
+                terminal.result(document, _render)
+            time.sleep(seconds)
+            document = _read_or_report(terminal)
+
+
+def _read_or_report(terminal: Terminal) -> Document | None:
+    """Return the status, or None during an outage. An operator keeps watching through a restart or a failover."""
+    try:
+        return _read()
+    except CONNECTION_ERRORS as error:
+        terminal.note(f"Cannot read the status ({' '.join(str(error).split())}); retrying.")
+        connections[database()].close()
+        return None
+
+
+def _read() -> Document:
+    now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
+    report = health_report()
+    workers = report.workers or ()
+    totals = report.totals
+    return {
+        "now": now,
+        "health": report.status.value,
+        "reasons": list(report.reasons),
+        "workers": sum(worker.takes_jobs for worker in workers),
+        "unresponsive_workers": sum(worker.health is Health.SILENT for worker in workers),
+        "ready": totals and totals.ready,
+        "running": totals and totals.running,
+        "delayed": totals and totals.delayed,
+        "parked": report.parked,
+        "dead": totals and totals.dead,
+        "queues": [_queue(queue, workers) for queue in report.queues or ()],
+    }
+
+
+def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Document:
+    return {
+        "name": queue.name,
+        "ready": queue.ready,
+        "running": queue.running,
+        "delayed": queue.delayed,
+        "dead": queue.dead,
+        "oldest_ready_seconds": queue.oldest_ready,
+        "workers": len(worker_stats.serving(queue.name, workers)),
+        "paused": queue.paused,
+        "paused_by": queue.paused_by or None if queue.paused else None,
+        "paused_until": queue.paused_until,
+    }
+
+
+def _render(terminal: Terminal, status: Document) -> None:
+    terminal.line(f"{status['health']} at {text.timestamp(status['now'])}")
+    for reason in status["reasons"]:
+        terminal.line(f"  {reason}")
+    states = ("ready", "running", "delayed", "parked", "dead")
+    terminal.line("Jobs: " + ", ".join(f"{status[state]} {state}" for state in states if status[state] is not None))
+    terminal.line(f"Workers: {status['workers']} taking jobs, {status['unresponsive_workers']} unresponsive")
+    if status["queues"]:
+        terminal.line()
+        terminal.table(
+            ("queue", ">ready", ">running", ">delayed", ">dead", ">longest wait", ">workers", "note"),
+            (
+                (
+                    *(queue[field] for field in ("name", "ready", "running", "delayed", "dead")),
+                    text.duration(queue["oldest_ready_seconds"]),
+                    queue["workers"],
+                    _note(queue),
+                )
+                for queue in status["queues"]
+            ),
+        )
+
+
+def _note(queue: Document) -> str:
+    if queue["paused"]:
+        by = f" by {queue['paused_by']}" if queue["paused_by"] else ""
+        until = f" until {text.timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
+        return f"paused{by}{until}"
+    return "no worker" if not queue["workers"] and (queue["ready"] or queue["running"] or queue["delayed"]) else ""
+
+
+STATUS: Final = Subcommand(
+    name="status", help="Show the overall health and the job counts of each queue.", declare=_declare, run=_run
+)

@@ -1,0 +1,60 @@
+"""Run `manage.py pgbus` in the test's process."""
+
+from __future__ import annotations
+
+import io
+import json
+from typing import Any, NamedTuple
+
+from django.core.management import CommandError, call_command
+
+from tests import line
+
+
+class Ran(NamedTuple):
+    code: int
+    out: str
+    err: str
+
+
+class Screen(io.StringIO):
+    def isatty(self):
+        return True
+
+
+class Keyboard(Screen):
+    """A terminal that answers a question, after calling `meanwhile`."""
+
+    def __init__(self, answer, meanwhile=lambda: None):
+        super().__init__(answer)
+        self.meanwhile = meanwhile
+
+    def readline(self, *args):
+        self.meanwhile()
+        return super().readline(*args)
+
+
+def pgbus(*args: Any, stream=io.StringIO, **options: Any) -> Ran:
+    out, err = stream(), stream()
+    try:
+        call_command("pgbus", *map(str, args), stdout=out, stderr=err, **options)
+    except CommandError as error:
+        return Ran(error.returncode, out.getvalue(), err.getvalue() + str(error))
+    return Ran(0, out.getvalue(), err.getvalue())
+
+
+def document(*args: Any, code: int = 0, **options: Any) -> Any:
+    ran = pgbus(*args, "--json", **options)
+    assert ran.code == code, ran
+    return json.loads(ran.out)
+
+
+def listed(*args: Any) -> list[int]:
+    return [job["id"] for job in document("jobs", *args)["jobs"]]
+
+
+def dead(task: Any, *args: Any) -> int:
+    """Return the id of a new dead letter. No other job may be ready in the default queue."""
+    id = int(task.enqueue(*args).id)
+    line.give_up(line.claim_one())
+    return id

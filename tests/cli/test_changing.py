@@ -1,0 +1,179 @@
+"""The subcommands that change jobs and queues."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from django_pgbus.management.cli import changes
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.tasks import lifecycle
+from tests import constrained, jobs, line
+from tests.cli.terminal import Keyboard, Screen, dead, document, listed, pgbus
+
+pytestmark = pytest.mark.django_db
+
+BULK = [("cancel", "--queue", "default"), ("cancel", "--all"), ("purge", "default")]
+
+
+def test_enqueue_stores_the_arguments_and_options():
+    options = ["--args", "[42]", "--kwargs", '{"a": 1}', "--queue", "mail", "--priority", "-5", "--run-after", "2h"]
+    job = document("show", document("enqueue", "tests.jobs.noop", *options)["id"])
+    assert (job["state"], job["queue"], job["priority"]) == ("delayed", "mail", -5)
+    assert job["arguments"] == {"args": [42], "kwargs": {"a": 1}}
+
+
+@pytest.mark.parametrize("task", ["unique", "one_or_none", "one_or_error"])
+def test_enqueue_fails_if_the_job_is_rejected(task):
+    codes = [pgbus("enqueue", f"tests.constrained.{task}", "--args", '["k"]').code for _ in range(2)]
+    assert codes == [0, 1]
+
+
+def test_enqueue_names_the_existing_job_of_a_discarded_duplicate():
+    first, second = (document("enqueue", "tests.constrained.unique_or_none", "--args", '["k"]') for _ in range(2))
+    assert (first["created"], second["created"], second["id"]) == (True, False, first["id"])
+
+
+def test_retry_selects_exactly_one_task():
+    wanted, other = dead(jobs.fails), dead(jobs.fails_once)
+    assert document("retry", "--task", "tests.jobs.fails", "--since", "1h", "--yes")["requeued"] == 1
+    assert (line.state(wanted), line.state(other)) == ("ready", "dead")
+
+
+def test_retry_makes_a_delayed_job_due_only_if_asked():
+    id = int(jobs.noop.using(run_after=timedelta(hours=1)).enqueue().id)
+    assert document("retry", "--all", "--yes")["matched"] == 0
+    assert document("retry", id)["made_due"] == 1
+    assert line.state(id) == "ready"
+
+
+def test_retry_reports_a_job_whose_key_is_held():
+    id = dead(constrained.unique, "k")
+    constrained.unique.enqueue("k")
+    result = document("retry", id, code=1)
+    assert (result["unchanged"], result["problems"][0]["id"], line.state(id)) == (1, id, "dead")
+
+
+@pytest.mark.parametrize(("verb", "state"), [("retry", "ready"), ("cancel", "discarded")])
+def test_an_error_group_can_be_changed(verb, state):
+    ids, other = [dead(jobs.fails), dead(jobs.fails)], dead(jobs.fails_once)
+    group = document("errors")["groups"][0]
+    assert document(verb, "--group", group["id"], "--yes")["matched"] == group["count"] == 2
+    assert [line.state(id) for id in [*ids, other]] == [state, state, "dead"]
+
+
+def test_cancel_asks_running_jobs_to_stop_and_keeps_dead_letters():
+    letter, (running, ready) = dead(jobs.fails), line.put(2)
+    line.claim(limit=1)
+    result = document("cancel", "--all", "--yes")
+    assert (result["discarded"], result["stop_requested"]) == (1, 1)
+    assert [line.state(id) for id in (letter, running, ready)] == ["dead", "running", "discarded"]
+
+
+def test_purge_reports_what_remains():
+    line.put(3)
+    line.claim(limit=1)
+    other = line.put(queue="mail")
+    result = document("purge", "default", "--yes")
+    assert (result["discarded"], result["running"]["number"]) == (2, 1)
+    assert listed("--state", "ready") == other
+
+
+@pytest.mark.parametrize("command", BULK)
+def test_nothing_changes_without_consent(command, monkeypatch):
+    ids = line.put(2)
+    assert pgbus(*command).code == 2  # no terminal
+    assert pgbus(*command, "--dry-run", "--yes").code == 0
+    for answer in ("n\n", "\n", ""):
+        monkeypatch.setattr("sys.stdin", Keyboard(answer))
+        assert pgbus(*command).code == 1
+    assert [line.state(id) for id in ids] == ["ready", "ready"]
+
+
+@pytest.mark.parametrize("command", BULK)
+def test_jobs_that_arrive_during_the_question_are_kept(command, monkeypatch):
+    ids = line.put(2)
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: ids.extend(line.put())))
+    assert document(*command)["discarded"] == 2
+    assert [line.state(id) for id in ids] == ["discarded", "discarded", "ready"]
+
+
+def test_a_job_that_leaves_the_selected_state_during_the_question_is_kept(monkeypatch):
+    (id,) = line.put()
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", line.claim))
+    assert document("cancel", "--state", "ready", code=1)["unchanged"] == 1
+    assert not document("show", id)["status"].startswith("discard")
+
+
+def test_progress_goes_to_stderr(monkeypatch):
+    monkeypatch.setattr(changes, "JOBS_PER_TRANSACTION", 2)
+    line.put(5)
+    ran = pgbus("cancel", "--all", "--yes", "--json", stream=Screen)
+    assert ran.out.count("\n") == 1
+    assert all(f"{done} of 5" in ran.err for done in (2, 4, 5))
+
+
+def test_an_interruption_keeps_the_finished_batches(monkeypatch):
+    monkeypatch.setattr(changes, "JOBS_PER_TRANSACTION", 1)
+    first, second = line.put(2)
+    discard = lifecycle.discard
+
+    def interrupted(ids, force):
+        if second in ids:
+            raise KeyboardInterrupt
+        return discard(ids)
+
+    monkeypatch.setattr(lifecycle, "discard", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        pgbus("cancel", "--all", "--yes")
+    assert (line.state(first), line.state(second)) == ("discarded", "ready")
+
+
+def test_pause_and_resume():
+    assert pgbus("pause", "mail").code == 1
+    assert document("pause", "mail", "--force", "--until", "10m")["paused_until"]
+    assert "mail" in queue_stats.pauses().queues
+    assert document("resume", "mail")["was_paused"]
+    assert "mail" not in queue_stats.pauses().queues
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("cancel", "--yes"),
+        ("cancel", "--task", "", "--yes"),
+        ("cancel", "--state", "", "--yes"),
+        ("cancel", "1", "--queue", "default", "--yes"),
+        ("cancel", "--group", "x", "--yes"),
+        ("cancel", "--worker", "nobody", "--yes"),
+        ("retry", "--state", "succeeded"),
+        ("retry", "9" * 30),
+        ("show", "x"),
+        ("jobs", "--since", "yesterday"),
+        ("jobs", "--since", "1h", "--until", "2h"),
+        ("jobs", "--limit", "0"),
+        ("jobs", "--cursor", "x"),
+        ("jobs", "--search", "\udcff"),
+        ("jobs", "--database", "nowhere"),
+        ("errors", "--cursor", "x"),
+        ("status", "--watch", "0"),
+        ("purge", "a*", "--yes"),
+        ("pause", "default", "--until", "400d"),
+        ("pause", "default", "--until", "2001-01-01"),
+        ("enqueue", "tests.jobs.missing"),
+        ("enqueue", "os.getcwd"),
+        ("enqueue", "tests.jobs.note"),
+        ("enqueue", "tests.jobs.noop", "--args", "{}"),
+        ("enqueue", "tests.jobs.noop", "--args", "[NaN]"),
+        ("enqueue", "tests.jobs.noop", "--args", "[" * 100_000),
+        ("enqueue", "tests.jobs.noop", "--queue", "a,b"),
+        ("enqueue", "tests.jobs.noop", "--run-after", "soon"),
+    ],
+    ids=lambda command: ascii(" ".join(command)[:50]),
+)
+def test_bad_input_is_a_usage_error(command):
+    ids = line.put()
+    assert pgbus(*command)[:2] == (2, "")
+    assert listed("--state", "ready") == ids
+    assert not queue_stats.pauses().queues
