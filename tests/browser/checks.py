@@ -14,6 +14,13 @@ LAYOUT = Path(__file__).with_name("layout.js").read_text()
 SCROLLING_TABLES = """() => [...document.querySelectorAll(".pgbus-scroll, .results")]
   .filter(one => one.scrollWidth > one.clientWidth)
   .map(one => `table ${one.getAttribute("aria-labelledby")} needs ${one.scrollWidth}px of ${one.clientWidth}px`)"""
+HIDDEN_SIDEWAYS = """() => [...document.querySelectorAll(
+  "#content :is(.button, button, input, select, .object-tools a, .pgbus-error, pre)"
+)].filter(one => one.checkVisibility()).filter(one => {
+  const box = one.getBoundingClientRect();
+  const frame = (one.closest(".pgbus-scroll, .results") ?? document.documentElement).getBoundingClientRect();
+  return box.left < frame.left - 1 || box.right > Math.min(frame.right, innerWidth) + 1;
+}).map(one => `out of view: ${one.outerHTML.slice(0, 100)}`)"""
 NARROW = {"width": 390, "height": 800}
 MAX_TABS = 120
 
@@ -39,6 +46,11 @@ def layout_faults(page: Any) -> list[str]:
 def scrolling_tables(page: Any) -> list[str]:
     """Return the tables that must be scrolled sideways."""
     return page.evaluate(SCROLLING_TABLES)
+
+
+def hidden_sideways(page: Any) -> list[str]:
+    """Return the controls and errors that cannot be seen whole without scrolling sideways."""
+    return page.evaluate(HIDDEN_SIDEWAYS)
 
 
 def faults(page: Any, complaints: list[str], *, axe: bool = True, whole: bool = False) -> list[str]:

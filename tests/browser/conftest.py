@@ -20,6 +20,7 @@ from django_pgbus.models import StreamLog
 from tests.admin import rows
 from tests.browser.batched import Batches, some_batches
 from tests.browser.gate import Gate
+from tests.browser.incident import Incident, an_incident
 from tests.browser.locked import LockedShop, a_locked_shop
 from tests.browser.measured import a_week_of_runs
 from tests.browser.published import Published, published_events
@@ -150,6 +151,11 @@ def batches(admin_user: Any) -> Batches:
 @pytest.fixture
 def shop(admin_user: Any) -> Shop:
     return a_busy_shop()
+
+
+@pytest.fixture
+def incident(admin_user: Any) -> Incident:
+    return an_incident()
 
 
 @pytest.fixture

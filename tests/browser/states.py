@@ -8,7 +8,10 @@ from typing import Any
 from django.urls import reverse
 
 from django_pgbus.postgres.keys import stored
+from django_pgbus.search import JobFilter
+from django_pgbus.search.errors import error_groups
 from tests.browser.batched import Batches
+from tests.browser.incident import Incident
 from tests.browser.locked import LONG, ODD, LockedShop
 from tests.browser.published import Published
 from tests.browser.shop import Shop
@@ -158,6 +161,27 @@ def insights(**query: str) -> str:
     return reverse("admin:pgbus_runcount_changelist", query=query)
 
 
+def on_largest_group(action: str) -> Callable[[Incident], str]:
+    return lambda _: reverse(f"admin:pgbus_error_{action}", query={"group": error_groups(JobFilter()).groups[0].id})
+
+
+OF_INCIDENT: dict[str, Callable[[Any], str]] = {
+    "incident-overview": lambda _: overview(),
+    "incident-jobs": listed("message"),
+    "jobs-filtered": listed("message", "?queue=mail&exception=SMTPServerDisconnected&since=1h"),
+    "jobs-invalid-filter": listed("message", "?since=yesterday"),
+    "incident-running": listed("message", "?state=running"),
+    "incident-delayed": listed("delayed"),
+    "incident-dead-letters": listed("deadletter"),
+    "incident-job": shown("stuck"),
+    "errors": listed("error"),
+    "confirm-retry-group": on_largest_group("retry"),
+    "incident-workers": listed("worker"),
+    "incident-queues": listed("queuestate"),
+    "confirm-purge": lambda _: reverse("admin:pgbus_queuestate_purge", args=["newsletters"]),
+}
+
+
 OF_RUNS: dict[str, Callable[[None], str]] = {
     "overview": lambda _: overview(),
     "insights": lambda _: insights(),
@@ -170,5 +194,6 @@ OF_RUNS: dict[str, Callable[[None], str]] = {
 
 OF_NOTHING: dict[str, Callable[[None], str]] = {
     "overview-empty": lambda _: overview(),
+    "errors-empty": listed("error"),
     "insights-empty": lambda _: insights(),
 }

@@ -25,7 +25,7 @@ from django.urls import include, path
 
 from django_pgbus import admin as ours
 from tests.admin.rows import TASK
-from tests.browser.checks import NARROW, faults, keep
+from tests.browser.checks import NARROW, faults, hidden_sideways, keep
 from tools.scale.pages import MONITORS, Page, every_page
 from tools.scale.seed import seed
 
@@ -134,7 +134,7 @@ def test_narrow_and_dark(each: Iterator[Page], opened: Any, page: Any, complaint
     def visit(which: Page) -> list[str]:
         shown = opened(which.address, "dark")
         keep(shown, f"narrow-dark-{name_of(which)}")
-        return faults(shown, complaints)
+        return hidden_sideways(shown) + faults(shown, complaints)
 
     assert gathered(each, visit) == {}
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser import states
-from tests.browser.checks import NARROW, faults, keep, layout_faults, scrolling_tables
+from tests.browser.checks import NARROW, faults, hidden_sideways, keep, layout_faults, scrolling_tables
 from tests.line import long_server_uptime  # noqa: F401
 
 # All databases: the live server's requests close what connections earlier tests have left open.
@@ -30,19 +30,26 @@ PAGES = {  # by the fixture that creates their data
     "streams": states.OF_STREAMS,
     "locked_shop": states.OF_LOCKS,
     "shop_with_runs": states.OF_RUNS,
+    "incident": states.OF_INCIDENT,
     "calm": states.OF_NOTHING,
 }
 # test_every_page.py runs axe on one state of each page. These states have markup that it does not see.
 OWN_MARKUP = {
     "jobs-none", "jobs-ready", "dead-letter-gone", "batch-failed", "event", "copy-dead", "rewind-refused",
-    "confirm-rewind", "locks-found", "overview", "overview-empty",
+    "confirm-rewind", "locks-found", "overview", "overview-empty", "jobs-filtered", "jobs-invalid-filter", "errors",
 }  # fmt: skip
 # No table of these pages scrolls sideways in a window 1280 pixels wide.
-FITTING = {"jobs", "jobs-found", "batches", "events", "streams", "stream", "locks", "overview", "insights"}
+FITTING = {
+    "jobs", "jobs-found", "batches", "events", "streams", "stream", "locks", "overview", "insights", "errors",
+    "incident-workers", "incident-queues", "incident-dead-letters",
+}  # fmt: skip
+# Only these pages have a table that scrolls sideways on a phone: its figures are compared down the columns.
+SCROLLING_NARROW = {"insights", "insights-day", "insights-week", "insights-task"}
 CHECKED_NARROW = {
     "queues", "workers", "jobs", "jobs-found", "dead-letters", "batches", "batch", "batch-failed", "events", "event",
     "copy-masked", "copy-dead", "streams", "stream", "entry-masked", "rewind", "confirm-rewind", "locks", "parked",
     "job-parked", "confirm-release-running", "confirm-release-long", "overview", "insights", "insights-week",
+    *states.OF_INCIDENT,
 }  # fmt: skip
 
 
@@ -87,7 +94,8 @@ def test_narrow_screen(addresses: dict[str, str], opened: Any, page: Any, compla
     found = []
     for name, address in addresses.items():
         keep(opened(address), f"narrow-{name}")
-        found += [f"{name}: {fault}" for fault in faults(page, complaints, axe=name in CHECKED_NARROW)]
+        sideways = hidden_sideways(page) + ([] if name in SCROLLING_NARROW else scrolling_tables(page))
+        found += [f"{name}: {fault}" for fault in sideways + faults(page, complaints, axe=name in CHECKED_NARROW)]
     assert not found, "\n".join(found)
 
 

@@ -1,0 +1,204 @@
+"""
+The commonest on-call tasks. Each starts on the overview and takes at most three clicks, plus a confirmation.
+
+Typing into a field counts as one click, for focusing the field.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+import pytest
+
+from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from tests.browser import states
+from tests.browser.checks import NARROW, faults, hidden_sideways, scrolling_tables
+from tests.browser.incident import TOKEN, Incident
+
+# All databases: the live server's requests close what connections earlier tests have left open.
+pytestmark = [
+    pytest.mark.browser,
+    pytest.mark.django_db(transaction=True, databases="__all__"),
+    pytest.mark.usefixtures("strict"),
+]
+
+MAX_CLICKS = 3
+
+
+class Operator:
+    """Navigates from the overview, and fails on a click too many or on a control that needs sideways scrolling."""
+
+    def __init__(self, page: Any) -> None:
+        self.page = page
+        self.clicks = 0
+
+    def click(self, target: Any) -> None:
+        self._count(target)
+        with self.page.expect_navigation():
+            target.click()
+
+    def search(self, text: str) -> None:
+        box = self.page.locator("#searchbar")
+        self._count(box)
+        box.fill(text)
+        with self.page.expect_navigation():
+            box.press("Enter")
+
+    def confirm(self) -> None:
+        assert hidden_sideways(self.page) == []
+        with self.page.expect_navigation():
+            self.page.locator(".pgbus-confirm input[type=submit]").click()
+
+    def open(self, model: str) -> None:
+        """Follow the overview's link to a page."""
+        self.click(self.page.locator(f"#content a[href$='/pgbus/{model}/']:visible").first)
+
+    def listed(self) -> list[int]:
+        return [int(text) for text in self.page.locator("#result_list tbody .field-job").all_inner_texts()]
+
+    def row_of(self, job: Any) -> Any:
+        return self.page.locator(f"#result_list tbody tr:has(.field-job a:text-is('{job.pk}'))")
+
+    def _count(self, target: Any) -> None:
+        self.clicks += 1
+        assert self.clicks <= MAX_CLICKS
+        target.wait_for()
+        assert hidden_sideways(self.page) == []
+
+
+@pytest.fixture(params=["desktop", pytest.param("phone", marks=pytest.mark.slow)])
+def operator(request: pytest.FixtureRequest, incident: Incident, opened: Any, page: Any) -> Operator:
+    if request.param == "phone":
+        page.set_viewport_size(NARROW)
+    return Operator(opened(states.overview()))
+
+
+def ids(jobs: Iterable[Any]) -> set[int]:
+    return {job.pk for job in jobs}
+
+
+def test_find_out_why_an_order_is_stuck(operator: Operator, incident: Incident) -> None:
+    page, stuck = operator.page, incident.stuck
+    operator.search("42")
+    # If a job happens to have the id 42, it matches too.
+    assert set(operator.listed()) - {42} == {stuck.pk} - {42}
+    row = operator.row_of(stuck)
+    assert "order_id=42" in row.inner_text()
+    assert "BrokenRow" in row.inner_text()
+    assert TOKEN not in page.content()
+
+    operator.click(row.locator(".field-job a"))
+    assert f"/delayed/{stuck.pk}/" in page.url
+    assert "BrokenRow" in page.locator(".pgbus-last-error").inner_text()
+    assert TOKEN not in page.content()
+
+    page.go_back()
+    operator.search(TOKEN)
+    assert operator.listed() == []
+
+
+def test_retry_one_tasks_failures_of_the_last_hour(operator: Operator, incident: Incident) -> None:
+    page = operator.page
+    operator.click(page.locator(".pgbus-warnings a[href*='since=1h']"))
+    operator.click(page.get_by_role("link", name=incident.recent[0].task, exact=True).first)
+    operator.click(page.locator("tbody a.button[href*='/retry/']"))
+    assert Message.objects.filter(queue="mail").count() == 0
+    operator.confirm()
+    assert ids(Message.objects.filter(queue="mail")) == ids(incident.recent)
+    assert ids(DeadLetter.objects.all()) == ids([*incident.earlier, incident.other_error, *incident.reminders])
+
+
+def test_see_what_is_failing_and_discard_one_cause(operator: Operator, incident: Incident) -> None:
+    page = operator.page
+    operator.open("error")
+    groups = page.locator(".pgbus-errors tbody tr")
+    assert groups.locator(".pgbus-number").all_inner_texts() == ["5", "2", "1", "1"]
+    for fact in ("SMTPServerDisconnected", "mail.py", "56", incident.recent[0].task):
+        assert fact in groups.first.inner_text()
+
+    operator.click(groups.first.locator("a.button[href*='/discard/']"))
+    operator.confirm()
+    assert ids(Archived.objects.filter(outcome="discarded")) == ids([*incident.recent, *incident.earlier])
+    assert ids(DeadLetter.objects.all()) == ids([incident.other_error, *incident.reminders])
+
+
+def test_read_a_traceback(operator: Operator, incident: Incident) -> None:
+    page = operator.page
+    operator.open("deadletter")
+    operator.click(operator.row_of(incident.other_error).locator(".field-job a"))
+    traceback, arguments = page.locator(".pgbus-traceback"), page.locator(".field-arguments")
+    assert 'invoice["billing_address"]' in traceback.inner_text()
+    assert "INV-F" in arguments.inner_text()
+    # A phone has room for only one of them on its first screen.
+    for block in [traceback] if page.viewport_size == NARROW else [traceback, arguments]:
+        box = block.bounding_box()
+        assert box["y"] + box["height"] <= page.viewport_size["height"]
+
+
+def test_see_which_worker_runs_what(operator: Operator, incident: Incident) -> None:
+    page = operator.page
+    operator.open("worker")
+    jobs = page.locator(f"#worker-{incident.worker.id} .pgbus-worker-jobs li")
+    assert jobs.count() == 1
+    assert "12 min" in jobs.inner_text()
+
+    operator.click(jobs.get_by_role("link"))
+    assert f"/message/{incident.running.pk}/" in page.url
+    operator.click(page.locator("#content a[href*='/worker/']").first)
+    assert page.locator("tr:target").get_attribute("id") == f"worker-{incident.worker.id}"
+
+
+def test_see_what_runs_tonight(operator: Operator, incident: Incident) -> None:
+    operator.open("delayed")
+    assert operator.listed() == [job.pk for job in (incident.stuck, *incident.tonight, incident.newsletters[-1])]
+
+
+def test_purge_a_queue(operator: Operator, incident: Incident) -> None:
+    page = operator.page
+    operator.open("queuestate")
+    operator.click(page.locator("a.button[href$='/newsletters/purge/']"))
+    assert "2 parked jobs" in page.locator("#content").inner_text()
+    assert not Archived.objects.exists()
+    operator.confirm()
+    assert ids(Archived.objects.filter(outcome="discarded")) == ids(incident.newsletters)
+    assert ids(BlockedExecution.objects.all()) == ids(incident.parked)
+    assert ids(Delayed.objects.all()) == ids([incident.stuck, *incident.tonight])
+    assert "2 parked jobs" in page.locator(".messagelist").inner_text()
+
+
+def test_read_an_error_and_redrive_its_job_on_a_phone(incident: Incident, opened: Any, page: Any) -> None:
+    page.set_viewport_size(NARROW)
+    operator, letter = Operator(opened(states.overview())), incident.other_error
+    operator.open("deadletter")
+    assert "KeyError" in operator.row_of(letter).inner_text()
+    operator.click(operator.row_of(letter).locator(".field-job a"))
+    operator.click(page.locator("a[href*='/redrive/']"))
+    operator.confirm()
+    assert ids(Message.objects.filter(queue="mail")) == {letter.pk}
+
+
+def test_no_on_call_page_scrolls_sideways_on_a_phone(
+    incident: Incident, opened: Any, page: Any, complaints: list[str]
+) -> None:
+    page.set_viewport_size(NARROW)
+    found = []
+    for name, address in states.OF_INCIDENT.items():
+        opened(address(incident))
+        problems = scrolling_tables(page) + hidden_sideways(page) + faults(page, complaints, axe=False)
+        found += [f"{name}: {problem}" for problem in problems]
+    assert not found, "\n".join(found)
+
+
+def test_cards_are_still_a_table_for_screen_readers(incident: Incident, opened: Any, page: Any) -> None:
+    def cells() -> list[str]:
+        """Read the browser's own accessibility tree, because Playwright derives roles from the markup alone."""
+        nodes = page.context.new_cdp_session(page).send("Accessibility.getFullAXTree")["nodes"]
+        roles = [node["role"]["value"] for node in nodes if not node["ignored"]]
+        return sorted(role for role in roles if role in {"table", "row", "columnheader", "rowheader", "cell"})
+
+    opened(states.OF_INCIDENT["incident-queues"](incident))
+    wide = cells()
+    page.set_viewport_size(NARROW)
+    assert page.locator("tbody td").last.evaluate("cell => getComputedStyle(cell).display") != "table-cell"
+    assert cells() == wide != []
