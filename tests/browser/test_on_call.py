@@ -1,13 +1,14 @@
 """
 The commonest on-call tasks. Each starts on the overview and takes at most three clicks, plus a confirmation.
 
-Typing into a field counts as one click, for focusing the field.
+Typing into a field counts as one click, for focusing the field. The test of the list's filters starts on the list.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Any
+from urllib.parse import urljoin
 
 import pytest
 
@@ -109,6 +110,17 @@ def test_retry_one_tasks_failures_of_the_last_hour(operator: Operator, incident:
     assert ids(DeadLetter.objects.all()) == ids([*incident.earlier, incident.other_error, *incident.reminders])
 
 
+def test_redrive_the_jobs_that_match_a_filter(operator: Operator, incident: Incident) -> None:
+    page = operator.page
+    page.goto(urljoin(page.url, states.listed("deadletter")(None)))
+    operator.click(operator.row_of(incident.recent[0]).locator("a[href*='task=']").first)
+    operator.click(page.locator(".pgbus-presets a[href*='since=1h']"))
+    assert set(operator.listed()) == ids(incident.recent)
+    operator.click(page.locator(".pgbus-matching button[value=redrive]"))
+    operator.confirm()
+    assert ids(Message.objects.filter(queue="mail")) == ids(incident.recent)
+
+
 def test_see_what_is_failing_and_discard_one_cause(operator: Operator, incident: Incident) -> None:
     page = operator.page
     operator.open("error")
@@ -125,8 +137,8 @@ def test_see_what_is_failing_and_discard_one_cause(operator: Operator, incident:
 
 def test_read_a_traceback(operator: Operator, incident: Incident) -> None:
     page = operator.page
-    operator.open("deadletter")
-    operator.click(operator.row_of(incident.other_error).locator(".field-job a"))
+    operator.open("error")
+    operator.click(page.locator("tbody tr", has_text="KeyError").locator("a[href*='/change/']"))
     traceback, arguments = page.locator(".pgbus-traceback"), page.locator(".field-arguments")
     assert 'invoice["billing_address"]' in traceback.inner_text()
     assert "INV-F" in arguments.inner_text()
@@ -170,9 +182,8 @@ def test_purge_a_queue(operator: Operator, incident: Incident) -> None:
 def test_read_an_error_and_redrive_its_job_on_a_phone(incident: Incident, opened: Any, page: Any) -> None:
     page.set_viewport_size(NARROW)
     operator, letter = Operator(opened(states.overview())), incident.other_error
-    operator.open("deadletter")
-    assert "KeyError" in operator.row_of(letter).inner_text()
-    operator.click(operator.row_of(letter).locator(".field-job a"))
+    operator.open("error")
+    operator.click(page.locator("tbody tr", has_text="KeyError").locator("a[href*='/change/']"))
     operator.click(page.locator("a[href*='/redrive/']"))
     operator.confirm()
     assert ids(Message.objects.filter(queue="mail")) == {letter.pk}
