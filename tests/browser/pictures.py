@@ -16,6 +16,8 @@ from django.urls import reverse
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Semaphore, Slot, UniquenessKey
 from tests.admin import rows
 from tests.browser.batched import some_batches
+from tests.browser.checks import NARROW
+from tests.browser.incident import an_incident
 from tests.browser.locked import ODD, a_locked_shop
 from tests.browser.measured import a_week_of_runs
 from tests.browser.published import published_events
@@ -61,6 +63,17 @@ def dead_letter() -> str:
     return reverse("admin:pgbus_deadletter_change", args=[a_busy_shop().dead.pk])
 
 
+def errors() -> str:
+    an_incident()
+    a_busy_shop()
+    return reverse("admin:pgbus_error_changelist")
+
+
+def workers() -> str:
+    a_busy_shop()
+    return reverse("admin:pgbus_worker_changelist")
+
+
 def locks() -> str:
     a_locked_shop()
     return reverse("admin:pgbus_semaphore_changelist")
@@ -90,6 +103,9 @@ PICTURES: dict[str, tuple[Callable[[], str], str]] = {
     "jobs": (jobs, "light"),
     "job": (retried_job, "light"),
     "dead-letter": (dead_letter, "light"),
+    "errors": (errors, "light"),
+    "phone": (errors, "light"),
+    "workers": (workers, "light"),
     "locks": (locks, "light"),
     "release": (release, "light"),
     "stream": (stream, "light"),
@@ -103,11 +119,13 @@ def test_take(name: str, admin_user: Any, opened: Any, page: Any) -> None:
     fill, scheme = PICTURES[name]
     address = fill()
     _delete_escaping_fixtures()
+    if name == "phone":
+        page.set_viewport_size(NARROW)
     shown = opened(address, scheme)
     shown.evaluate(REMOVE_SIDEBAR)
     height = shown.evaluate("() => document.documentElement.scrollHeight")
     FOLDER.mkdir(exist_ok=True)
-    box = {"x": 0, "y": 0, "width": 1280, "height": min(height, MAX_HEIGHT_PIXELS)}
+    box = {"x": 0, "y": 0, "width": page.viewport_size["width"], "height": min(height, MAX_HEIGHT_PIXELS)}
     shown.screenshot(path=FOLDER / f"{name}.png", full_page=True, clip=box)
 
 
