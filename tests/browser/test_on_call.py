@@ -153,7 +153,7 @@ def test_see_which_worker_runs_what(operator: Operator, incident: Incident) -> N
     operator.open("worker")
     jobs = page.locator(f"#worker-{incident.worker.id} .pgbus-worker-jobs li")
     assert jobs.count() == 1
-    assert "12 min" in jobs.inner_text()
+    assert "12\N{NO-BREAK SPACE}min" in jobs.inner_text()
 
     operator.click(jobs.get_by_role("link"))
     assert f"/message/{incident.running.pk}/" in page.url
@@ -209,6 +209,7 @@ def test_cards_are_still_a_table_for_screen_readers(incident: Incident, opened: 
         return sorted(role for role in roles if role in {"table", "row", "columnheader", "rowheader", "cell"})
 
     opened(states.OF_INCIDENT["incident-queues"](incident))
+    page.locator("#nav-sidebar").evaluate("sidebar => sidebar.remove()")  # It has tables, and a phone hides it.
     wide = cells()
     page.set_viewport_size(NARROW)
     assert page.locator("tbody td").last.evaluate("cell => getComputedStyle(cell).display") != "table-cell"
