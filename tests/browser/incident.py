@@ -12,6 +12,7 @@ from tests.admin import rows
 from tests.admin.rows import error, now, payload
 
 CHARGE = "tests.admin.tasks.charge"
+LEASE = timedelta(hours=1)  # so that the workers stay healthy during a slow test
 TOKEN = "tok_live_secret"
 SMTP_TRACEBACK = """Traceback (most recent call last):
   File "/srv/shop/invoices.py", line 18, in send_invoice
@@ -53,8 +54,8 @@ class Incident:
 
 
 def an_incident() -> Incident:
-    worker = rows.a_worker(running=1)
-    other = rows.a_worker(name="shop-2", host="web-2.example", pid=88, running=1)
+    worker = rows.a_worker(running=1, lease=LEASE)
+    other = rows.a_worker(name="shop-2", host="web-2.example", pid=88, running=1, lease=LEASE)
 
     def dead(name: str, invoice: str, minutes: int, **failure: Any) -> DeadLetter:
         died = now() - timedelta(minutes=minutes)
@@ -84,7 +85,7 @@ def an_incident() -> Incident:
     ]
     return Incident(
         worker=worker,
-        running=rows.a_running(worker.id, payload=payload(order_id=77), claimed_at=now() - timedelta(minutes=12)),
+        running=rows.a_running(worker.id, payload=payload(order_id=77), claimed_at=now() - timedelta(hours=2)),
         running_elsewhere=rows.a_running(other.id, payload=payload(order_id=78)),
         stuck=rows.a_delayed(
             task=CHARGE,

@@ -5,11 +5,12 @@
 () => {
   // Blocks that fill the width of their column.
   const WIDE = `.pgbus-tabs, #toolbar, .results, #result_list, .pgbus-scroll, .pgbus-table:not(.pgbus-narrow), .pgbus-cards,
-    .pgbus-facts, .pgbus-attempts, .pgbus-standing, .pgbus-warnings, .pgbus-charts`;
+    :is(.pgbus-facts, .pgbus-attempts):not(.pgbus-job-top > *), .pgbus-job-top,
+    .pgbus-standing, .pgbus-warnings, .pgbus-charts`;
   // Blocks that have no other block beside them in their column.
   const STACKED = `${WIDE}, h1, #content > h2, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty,
     .pgbus-search, .pgbus-jump, .pgbus-refresh, .pgbus-choice, .pgbus-confirm > p, #change-history`;
-  const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, #changelist-filter";
+  const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, #changelist-filter, .pgbus-job-top > *";
   const SLACK = 1; // pixels, for rounding
   const SHARE = 0.85; // of the column's width; the rest allows for padding and gaps
 

@@ -153,7 +153,7 @@ def test_see_which_worker_runs_what(operator: Operator, incident: Incident) -> N
     operator.open("worker")
     jobs = page.locator(f"#worker-{incident.worker.id} .pgbus-worker-jobs li")
     assert jobs.count() == 1
-    assert "12\N{NO-BREAK SPACE}min" in jobs.inner_text()
+    assert "2\N{NO-BREAK SPACE}h" in jobs.inner_text()
 
     operator.click(jobs.get_by_role("link"))
     assert f"/message/{incident.running.pk}/" in page.url
