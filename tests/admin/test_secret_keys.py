@@ -114,3 +114,16 @@ def test_only_an_intact_reference_of_this_project_resolves(settings):
         assert secret_keys.resolve(text) == text
     settings.SECRET_KEY = "another"
     assert secret_keys.resolve(reference) == reference
+
+
+@pytest.mark.django_db
+def test_the_job_search_does_not_confirm_a_guessed_key(admin_client):
+    jobs = [limited.enqueue(TOKEN), limited.enqueue(TOKEN), unique.enqueue(TOKEN)]
+
+    def search(text):
+        context = admin_client.get(reverse("admin:pgbus_message_changelist", query={"q": text})).context
+        return {row["id"] for row in context["rows"]}, context["notes"]
+
+    for guess in (TOKEN, f"api-{TOKEN}", f"once-{TOKEN}"):
+        assert search(guess) == (set(), [])
+    assert search(secret_keys.reference(f"api-{TOKEN}", MASK))[0] == {job.id for job in jobs[:2]}
