@@ -78,19 +78,20 @@ GROUPS = Statement(
         ) AS job
         LEFT JOIN LATERAL (
             SELECT left(ltrim(split_part(path, '/', -2) || '/', '/') || split_part(path, '/', -1) || ':'
-                        || replace(line, ', in ', ' in '), 300) AS location
+                        || replace(split_part(split_part(part, E'\n', 1), '", line ', 2), ', in ', ' in '), 300) AS location
             FROM (
-                SELECT n, '/' || split_part(part, '"', 1) AS path,
-                       split_part(split_part(part, E'\n', 1), '", line ', 2) AS line
-                FROM unnest(string_to_array(job.error ->> 'traceback', '  File "')) WITH ORDINALITY AS parts (part, n)
-                WHERE n > 1
-                OFFSET 0
-            ) AS frames
-            WHERE line <> ''
-            ORDER BY path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django_pgbus/%%,/<%%}')
-                     AND strpos(path, '-packages/' || split_part(job.task, '.', 1) || '/') = 0,
-                     n DESC
-            LIMIT 1
+                SELECT part, '/' || path AS path
+                FROM (
+                    SELECT n, part, split_part(part, '"', 1) AS path
+                    FROM unnest(string_to_array(job.error ->> 'traceback', '  File "')) WITH ORDINALITY AS parts (part, n)
+                    WHERE n > 1 AND part LIKE '%%", line %%'
+                    OFFSET 0
+                ) AS frames
+                ORDER BY path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')
+                         AND strpos(path, (SELECT '-packages/' || split_part(job.task, '.', 1) || '/')) = 0,
+                         n DESC
+                LIMIT 1
+            ) AS innermost
         ) AS frame ON true
         WHERE kept.wanted
         OFFSET 0
