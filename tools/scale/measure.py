@@ -39,6 +39,7 @@ class Visit:
     queries: int
     slowest: str
     most_milliseconds: float
+    scans: bool = False
 
     @property
     def complaint(self) -> str:
@@ -48,7 +49,7 @@ class Visit:
             wrong.append(f"status {self.status}, not {self.expected}")
         if self.milliseconds > self.most_milliseconds:
             wrong.append(f"over {self.most_milliseconds:g} ms")
-        if self.queries > MOST_QUERIES:
+        if self.queries > MOST_QUERIES and not self.scans:
             wrong.append(f"over {MOST_QUERIES} queries")
         return ", ".join(wrong)
 
@@ -101,6 +102,7 @@ def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
         cpu=None if worked is None or ended is None else round((ended - worked) * 1000 / times, 1),
         queries=max(asked),
         most_milliseconds=page.most_milliseconds,
+        scans=page.scans,
         slowest=f"{slowest[0]:.0f} ms: {' '.join(slowest[1].split())}",
     )
 

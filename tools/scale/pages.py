@@ -16,9 +16,11 @@ from urllib.parse import urlencode
 from django.contrib import admin
 from django.contrib.auth import get_user_model
 from django.db.models import Max, Min
+from django.http import QueryDict
 from django.test import RequestFactory
 from django.urls import URLPattern, get_resolver
 
+from django_pgbus.admin.jobs.search_form import JobSearch, is_for_combined_list
 from django_pgbus.models import (
     Batch,
     BlockedExecution,
@@ -62,6 +64,7 @@ class Page:
     address: str
     status: int = 200
     most_milliseconds: float = 1000
+    scans: bool = False  # A job search runs one query per step until its time limit, so its query count varies.
 
 
 class Examples:
@@ -161,6 +164,9 @@ class Examples:
             "pgbus_message_changelist": {
                 "of all jobs, further down": {"below": self.middle},
                 "of all jobs, at a key": {"q": key["key"]},
+                "of all jobs, dead in the last hour": {"state": "dead", "since": "1h"},
+                "of all jobs, of a missing task": {"task": "no.such.task"},
+                "of all jobs, with an exception": {"exception": "ValueError"},
             },
             "pgbus_runcount_changelist": {
                 "": {},
@@ -232,7 +238,14 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
     if asked is None:
         raise NoExample(f"{name}, at {route}")
     for label, query in asked.items():
-        yield Page(f"{name} {label}".rstrip(), f"/{route}?{urlencode(query)}".rstrip("?"), status)
+        parameters = QueryDict(urlencode(query))
+        scans = (
+            name == "pgbus_message_changelist"
+            and is_for_combined_list(parameters)
+            and JobSearch.of(parameters).is_active
+        )
+        address = f"/{route}?{urlencode(query)}".rstrip("?")
+        yield Page(f"{name} {label}".rstrip(), address, status, 2000 if scans else 1000, scans)
 
 
 def _model(route: str) -> Any:
