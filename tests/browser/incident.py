@@ -12,7 +12,7 @@ from tests.admin import rows
 from tests.admin.rows import error, now, payload
 
 CHARGE = "tests.admin.tasks.charge"
-LEASE = timedelta(hours=1)  # so that the workers stay healthy during a slow test
+LEASE = timedelta(hours=1)  # so that no lease expires during a slow test
 TOKEN = "tok_live_secret"
 SMTP_TRACEBACK = """Traceback (most recent call last):
   File "/srv/shop/invoices.py", line 18, in send_invoice
@@ -85,8 +85,10 @@ def an_incident() -> Incident:
     ]
     return Incident(
         worker=worker,
-        running=rows.a_running(worker.id, payload=payload(order_id=77), claimed_at=now() - timedelta(hours=2)),
-        running_elsewhere=rows.a_running(other.id, payload=payload(order_id=78)),
+        running=rows.a_running(
+            worker.id, payload=payload(order_id=77), leased_until=now() + LEASE, claimed_at=now() - timedelta(hours=2)
+        ),
+        running_elsewhere=rows.a_running(other.id, payload=payload(order_id=78), leased_until=now() + LEASE),
         stuck=rows.a_delayed(
             task=CHARGE,
             payload=payload(order_id=42, token=TOKEN),
