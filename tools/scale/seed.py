@@ -1,8 +1,8 @@
 """
-A database as a busy shop has it after a while: rows in every table of ours, made by the set and consistent with each other.
+Fill every pgbus table with consistent rows, using set-based statements.
 
-Every number follows from `rows`: so many jobs finished, ready and delayed each; a tenth of it parked, over a hundredth of
-it keys whose holders stand in the line; a hundredth dead. Run it once, in an empty schema, and ANALYZE is done too.
+`rows` is the number of finished, ready, delayed, parked and dead jobs each, and the other numbers follow from it. Call
+`seed()` once, on an empty schema. It also runs ANALYZE.
 """
 
 from __future__ import annotations
@@ -35,9 +35,27 @@ LIMIT = """
     json_build_object('limit', json_build_object(
         'key', {key}, 'name', '', 'to', 1, 'duration', 900.0, 'on_conflict', 'block'))
 """
-ERROR = """
-    json_build_array(json_build_object(
-        'exception', 'shop.rows.BrokenRow', 'traceback', %(traceback)s::text, 'attempt', 5))
+# Seven exception classes on 29 lines make 203 error groups per task. Every message is different.
+EXCEPTIONS: Final = ("shop.rows.BrokenRow", "KeyError", "OSError", "TimeoutError", "TypeError", "LookupError", "EOFError")
+TRACEBACK_FORMAT: Final = """\
+Traceback (most recent call last):
+  File "/srv/venv/lib/python3.13/site-packages/django_pgbus/tasks/executor.py", line 210, in run
+    result = task.call(*args, **kwargs)
+  File "/srv/app/shop/tasks.py", line 31, in import_row
+    return rows.load(number)
+  File "/srv/app/shop/rows.py", line %s, in load
+    response = client.get(address, timeout=10)
+  File "/srv/venv/lib/python3.13/site-packages/supplier/client.py", line 88, in get
+    return self.request("GET", address, **options)
+  File "/srv/venv/lib/python3.13/site-packages/supplier/client.py", line 142, in request
+    raise error
+%s: row %s could not be loaded
+"""
+EXCEPTION = "(%(exceptions)s::text[])[1 + n %% 7]"
+ERROR = f"""
+    jsonb_build_array(jsonb_build_object(
+        'exception', {EXCEPTION}, 'attempt', 5,
+        'traceback', format(%(traceback_format)s::text, 100 + n %% 29, {EXCEPTION}, n)))
 """
 EVENT = """
     json_build_object('payload', json_build_object('order_id', n), 'headers', json_build_object())
@@ -83,17 +101,18 @@ STATEMENTS: Final = (
     {_each("rows")}
     """,
     f"""
-    INSERT INTO pgbus_delayed (queue, priority, task, payload, constraints, due_at, reason, enqueued_at)
+    INSERT INTO pgbus_delayed (queue, priority, task, payload, constraints, due_at, reason, enqueued_at, errors)
     SELECT {WORK}, {UNIQUE.format(kind="'d'")}, statement_timestamp() + make_interval(secs => n - 1000),
-           (ARRAY['scheduled', 'scheduled', 'retry', 'snoozed'])[1 + n %% 4], {SECONDS_AGO}
+           (ARRAY['scheduled', 'scheduled', 'retry', 'snoozed'])[1 + n %% 4], {SECONDS_AGO},
+           CASE WHEN n %% 4 = 2 THEN {ERROR} ELSE '[]' END
     {_each("rows")}
     """,
     f"""
     INSERT INTO pgbus_dead_letters (queue, priority, task, payload, reason, errors, attempts, delivery, worker, started_at,
                                     died_at)
-    SELECT {WORK}, CASE WHEN n %% 2 = 0 THEN 'gave_up' ELSE 'exhausted' END, {ERROR}::jsonb, 5, 5, {ONE_OF_THE_WORKERS},
+    SELECT {WORK}, CASE WHEN n %% 2 = 0 THEN 'gave_up' ELSE 'exhausted' END, {ERROR}, 5, 5, {ONE_OF_THE_WORKERS},
            {SECONDS_AGO} - interval '1 s', {SECONDS_AGO}
-    {_each("dead")}
+    {_each("rows")}
     """,
     # --- uniqueness: what was enqueued above holds its key
     *(
@@ -105,7 +124,7 @@ STATEMENTS: Final = (
         """
         for table in ("pgbus_messages", "pgbus_delayed")
     ),
-    # --- limits: each key has one place, whose holder stands in the line or runs; ten wait for it
+    # --- limits: each key has one place, whose holder is ready or running; a hundred jobs wait for it
     """
     INSERT INTO pgbus_semaphores (key, capacity)
     SELECT 'printer-' || n, 1 FROM generate_series(1, %(keys)s::bigint) AS n
@@ -130,7 +149,7 @@ STATEMENTS: Final = (
     INSERT INTO pgbus_blocked_executions (queue, priority, task, payload, waits_for, key, semaphore, constraints, parked_at)
     SELECT {WORK}, 'semaphore', 'printer-' || 1 + n %% %(keys)s, 'printer-' || 1 + n %% %(keys)s,
            {LIMIT.format(key="'printer-' || 1 + n %% %(keys)s")}, {SECONDS_AGO}
-    {_each("parked")}
+    {_each("rows")}
     """,
     f"""
     INSERT INTO pgbus_blocked_executions (queue, priority, task, payload, waits_for, key, constraints, parked_at)
@@ -215,7 +234,7 @@ STATEMENTS: Final = (
     f"""
     INSERT INTO pgbus_dead_letters (queue, task, payload, event_id, topic, constraints, reason, errors, attempts, delivery,
                                     died_at)
-    SELECT {COPY.format(kind="'x'")}, 'exhausted', {ERROR}::jsonb, 5, 5, {SECONDS_AGO}
+    SELECT {COPY.format(kind="'x'")}, 'exhausted', {ERROR}, 5, 5, {SECONDS_AGO}
     {_each("batches")}
     """,
     """
@@ -291,7 +310,6 @@ def seed(rows: int) -> None:
     """Fill an empty schema of ours; two hundred rows are the least that has one of everything."""
     params: dict[str, Any] = {
         "rows": rows,
-        "parked": rows // 10,
         "events": rows // 10,
         "keys": rows // 100,
         "dead": rows // 100,
@@ -306,6 +324,8 @@ def seed(rows: int) -> None:
         "handler": HANDLER,
         "topics": list(TOPICS),
         "traceback": TRACEBACK,
+        "traceback_format": TRACEBACK_FORMAT,
+        "exceptions": list(EXCEPTIONS),
     }
     with transaction.atomic(), connection.cursor() as cursor:
         for statement in STATEMENTS:
