@@ -167,7 +167,7 @@ def soonest_ids(reason: str) -> list[int]:
 
 
 def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None, latest_first: bool = False) -> list[int]:
-    """Return one page of the ids of delayed jobs, in order of their due time. Reads `offset + limit` rows per queue."""
+    """Return one page of the ids of delayed jobs, in order of their due time."""
     statement = stats_sql.DUE_LAST if latest_first else stats_sql.DUE_FIRST
     return [row.id for row in statement.rows(queue=queue, offset=offset, limit=limit)]
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
+from django.db import connection
 
-from django_pgbus.models import Level, QueueState
+from django_pgbus.models import Delayed, Level, QueueState
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
@@ -160,3 +161,35 @@ def test_a_count_reads_like_a_number() -> None:
     assert [str(Count(0)), str(Count(12_345)), str(Count(10_000, True))] == ["0", "12,345", "10,000+"]
     assert Count(1) + Count(2, True) == Count(3, True)
     assert [bool(Count(0)), bool(Count(1))] == [False, True]
+
+
+def delayed_rows_read() -> int:
+    with connection.cursor() as cursor:
+        cursor.execute(
+            "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'pgbus_delayed'"
+        )
+        return cursor.fetchone()[0]
+
+
+@pytest.mark.parametrize("latest_first", [False, True])
+@pytest.mark.parametrize("second", ["n", "0", "n % 7", "n % 60 * 1000 + n / 60", "-(n % 60 * 1000 + n / 60)"])
+def test_a_page_by_due_time_is_exact_without_reading_every_queue_to_its_depth(second, latest_first) -> None:
+    """The queues are interleaved, tied, or due one after the other."""
+    with connection.cursor() as cursor:
+        cursor.execute(f"""
+            INSERT INTO pgbus_delayed (queue, task, payload, reason, due_at)
+            SELECT 'q' || 10 + n % 60, 'a.task', '{{}}', 'scheduled', now() + make_interval(secs => {second})
+            FROM generate_series(0, 5999) AS n
+        """)
+        cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off")
+    jobs = Delayed.objects.order_by("-due_at" if latest_first else "due_at", "queue")
+    keys = {id: (due_at, queue) for id, due_at, queue in jobs.values_list("id", "due_at", "queue")}
+    ids = []
+    for offset in range(0, 100, 20):
+        before = delayed_rows_read()
+        ids += stats.ids_by_due_time(offset, 20, latest_first=latest_first)
+        assert delayed_rows_read() - before < 3000
+    assert len(set(ids)) == 100
+    assert [keys[id] for id in ids] == [*keys.values()][:100]
+    last = stats.ids_by_due_time(5990, 20, latest_first=latest_first)
+    assert [keys[id] for id in last] == [*keys.values()][5990:]
