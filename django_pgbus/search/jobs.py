@@ -41,18 +41,24 @@ class Found:
     covered_to: datetime | None
 
 
-def find(filter: JobFilter, *, cursor: str = "", limit: int = 50, seconds: float = 1.5) -> Found:
-    """Return up to `limit` matching jobs, searching for about `seconds` at most. Raises ValueError for bad input."""
+def find(
+    filter: JobFilter, *, cursor: str = "", limit: int = 50, seconds: float = 1.5, steps: int | None = None
+) -> Found:
+    """
+    Return up to `limit` matching jobs. Raises ValueError for bad input.
+
+    The search stops after about `seconds`, or after `steps` steps of at most five queries each.
+    """
     if isinstance(limit, bool) or not isinstance(limit, int) or not 1 <= limit <= MAX_LIMIT:
         raise ValueError(f"limit must be an integer from 1 to {MAX_LIMIT:,}, got {short_repr(limit)}.")
-    _check_seconds(seconds)
+    _check_limits(seconds, steps)
     start = MAX_JOB_ID if cursor == "" else _id("cursor", cursor)
     scan = Scan(filter, start)
     spelled = scan.matcher.id if scan.matcher else None
     first = [spelled] if cursor == "" and spelled and scan.exact_match() else []
     # One more match than fits tells whether there is a next page. The scan may also meet the job with the exact id.
     room = limit - len(first)
-    ids = [id for id in scan.run(room + 1 + (spelled is not None), seconds) if id != spelled]
+    ids = [id for id in scan.run(room + 1 + (spelled is not None), seconds, steps) if id != spelled]
     full = len(ids) > room
     ids = ids[:room]
     listed = {job.id: job for job in stats.jobs(first + ids, scan.places)} if first or ids else {}
@@ -65,11 +71,11 @@ def find(filter: JobFilter, *, cursor: str = "", limit: int = 50, seconds: float
     return Found(jobs=jobs, cursor=str(scan.before), scanned=scan.scanned, covered_to=scan.covered_to)
 
 
-def count(filter: JobFilter, *, seconds: float = 1.5) -> Count:
-    """Count the matching jobs for about `seconds` at most. `more` is true if the scan was cut short."""
-    _check_seconds(seconds)
+def count(filter: JobFilter, *, seconds: float = 1.5, steps: int | None = None) -> Count:
+    """Count the matching jobs, with the limits of `find()`. `more` is true if the scan was cut short."""
+    _check_limits(seconds, steps)
     scan = Scan(filter)
-    return Count(len(scan.run(MAX_COUNTED, seconds)), not scan.complete)
+    return Count(len(scan.run(MAX_COUNTED, seconds, steps)), not scan.complete)
 
 
 def matching_ids(filter: JobFilter, *, before: int | None = None) -> Iterator[list[int]]:
@@ -93,6 +99,8 @@ def _id(name: str, given: object) -> int:
     return id
 
 
-def _check_seconds(seconds: object) -> None:
+def _check_limits(seconds: object, steps: object) -> None:
+    if steps is not None and (isinstance(steps, bool) or not isinstance(steps, int) or steps < 1):
+        raise ValueError(f"steps must be a positive integer or None, got {short_repr(steps)}.")
     if not isinstance(seconds, (int, float)) or not 0 <= seconds <= MAX_SECONDS:
         raise ValueError(f"seconds must be a number from 0 to {MAX_SECONDS:,}, got {short_repr(seconds)}.")

@@ -64,17 +64,18 @@ class Scan:
         self._among: dict[str, list[int]] | None = None  # by table, the only ids that can match, in ascending order
         self._among_at: datetime | None = None
 
-    def run(self, wanted: int, seconds: float) -> list[int]:
-        """Continue until `wanted` more jobs match or the time is up, and return their ids. Always makes progress."""
+    def run(self, wanted: int, seconds: float, steps: int | None = None) -> list[int]:
+        """Return the ids of the next `wanted` matches, or of those found in `seconds` or `steps`. Always makes progress."""
         deadline = monotonic() + seconds
         found: list[int] = []
-        start, timeout = self.before, STEP_TIMEOUT_MS
+        start, timeout, taken = self.before, STEP_TIMEOUT_MS, 0
         while not self.complete:
             try:
                 with transaction.atomic(using=database()), time_limited(timeout):
                     while not self.complete and len(found) < wanted:
                         found += self._step(wanted - len(found))
-                        if monotonic() >= deadline:
+                        taken += 1
+                        if monotonic() >= deadline or taken == steps:
                             break
                 break
             except OperationalError as error:

@@ -297,3 +297,14 @@ def test_a_job_that_left_its_state_during_the_search_is_not_listed(monkeypatch):
 
     monkeypatch.setattr(stats, "jobs", later)
     assert [one.id for one in find(JobFilter(states=["ready"])).jobs] == [stays.pk]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_a_search_stops_after_its_steps_and_can_be_continued():
+    made = [job().pk for _ in range(7)][::-1]
+    first = find(JobFilter(task=NOOP), seconds=60, steps=2)
+    assert [one.id for one in first.jobs] == made[:4]
+    assert [one.id for one in find(JobFilter(task=NOOP), cursor=first.cursor, seconds=60).jobs] == made[4:]
+    assert count(JobFilter(task=NOOP), seconds=60, steps=3) == Count(6, more=True)
+    with pytest.raises(ValueError, match="steps"):
+        find(JobFilter(), steps=0)

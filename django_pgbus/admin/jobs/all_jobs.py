@@ -57,8 +57,10 @@ PER_PAGE: Final = 50
 # If the query over all job tables times out, each table is queried separately with this timeout.
 PER_TABLE_TIMEOUT_MS: Final = 1_000
 SEARCH_SECONDS: Final = 1.2
+SEARCH_STEPS: Final = 30  # Limits the number of queries, however fast the steps are.
 # The list counts matches only briefly, and shows "N+" if that is not enough. A confirmation page counts them all.
 COUNT_SECONDS: Final = 0.3
+COUNT_STEPS: Final = 10
 
 
 NO_KEY_MATCHES: Final = KeyUsers()
@@ -165,7 +167,7 @@ class AllJobsAdmin(MatchingAdmin):
     def _searched(self, request: HttpRequest, search: JobSearch, wanted: JobFilter, cursor: str) -> JobPage:
         """Return the page of matching jobs that starts at `cursor`, and count the matches."""
         try:
-            found = find(wanted, cursor=cursor, limit=PER_PAGE, seconds=SEARCH_SECONDS)
+            found = find(wanted, cursor=cursor, limit=PER_PAGE, seconds=SEARCH_SECONDS, steps=SEARCH_STEPS)
         except ValueError as error:
             raise InvalidSearchError(gettext("The link to this page is not valid. Search again.")) from error
         page = JobPage(jobs=found.jobs, following={"cursor": found.cursor} if found.cursor else {})
@@ -177,7 +179,7 @@ class AllJobsAdmin(MatchingAdmin):
         if not cursor and (page.cut_short or not found.cursor):
             page.matches = Count(len(found.jobs), page.cut_short)
         elif not page.cut_short:
-            counted = count_matches(wanted, COUNT_SECONDS)
+            counted = count_matches(wanted, COUNT_SECONDS, COUNT_STEPS)
             page.matches = Count(max(counted.number, len(found.jobs)), counted.more)
         if search.text and not search.has_filters and not cursor:
             self._add_exact_matches(request, search.text, page)

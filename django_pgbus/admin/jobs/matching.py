@@ -185,11 +185,11 @@ class MatchingAdmin(SelectionAdmin):
         return HttpResponseRedirect(request.get_full_path())
 
 
-def count_matches(wanted: JobFilter, seconds: float) -> Count:
+def count_matches(wanted: JobFilter, seconds: float, steps: int | None = None) -> Count:
     """Count the matching jobs for about `seconds`. A statement timeout gives a lower bound of zero instead of an error."""
     try:
         with bounded():
-            return count(wanted, seconds=seconds)
+            return count(wanted, seconds=seconds, steps=steps)
     except PageTimeoutError:
         return Count(0, more=True)
 
