@@ -9,7 +9,7 @@ from django.db import transaction
 from django.urls import path
 
 from tools.scale import pages
-from tools.scale.measure import MOST_QUERIES, Visit, visit_all
+from tools.scale.measure import MOST_QUERIES, MOST_STEP_QUERIES, MOST_STEPS, Visit, visit_all
 from tools.scale.pages import NoExample, every_page
 from tools.scale.seed import analyze, seed
 
@@ -35,8 +35,11 @@ def test_every_page_answers_and_asks_as_often_over_many_rows() -> None:
 
     assert [visit for visit in many.values() if visit.status != visit.expected] == []
     assert few.keys() <= many.keys()
-    few, many = ({name: visit for name, visit in one.items() if not visit.scans} for one in (few, many))
-    assert {name: visit.queries for name, visit in few.items()} == {name: many[name].queries for name in few}
+    # A search counts its matches only if they fill the page, so its queries depend on the rows.
+    fixed = {name: visit.queries for name, visit in few.items() if not visit.scans}
+    assert fixed == {name: many[name].queries for name in fixed}
+    assert [visit for visit in many.values() if visit.steps > (MOST_STEPS if visit.scans else 0)] == []
+    assert 0 < max(visit.step_queries for visit in many.values()) <= MOST_STEP_QUERIES
     over = {name: visit.queries for name, visit in many.items() if visit.queries > MOST_QUERIES}
     assert over == {}
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
+from unittest import mock
 
 from django.contrib.auth import get_user_model
 from django.contrib.contenttypes.models import ContentType
@@ -17,10 +20,13 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
+from django_pgbus.search.scan import Scan
 from tools.scale.pages import Page, every_page
 
 TIMES: Final = 3
-MOST_QUERIES: Final = 25
+MOST_QUERIES: Final = 25  # apart from those in the steps of a job search
+MOST_STEPS: Final = 40  # of a job search; other pages may take none
+MOST_STEP_QUERIES: Final = 5
 FRAMES: Final = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")  # around queries; they ask nothing
 
 
@@ -40,6 +46,8 @@ class Visit:
     slowest: str
     most_milliseconds: float
     scans: bool = False
+    steps: int = 0
+    step_queries: int = 0  # the most queries in one step
 
     @property
     def complaint(self) -> str:
@@ -49,8 +57,12 @@ class Visit:
             wrong.append(f"status {self.status}, not {self.expected}")
         if self.milliseconds > self.most_milliseconds:
             wrong.append(f"over {self.most_milliseconds:g} ms")
-        if self.queries > MOST_QUERIES and not self.scans:
+        if self.queries > MOST_QUERIES:
             wrong.append(f"over {MOST_QUERIES} queries")
+        if self.steps > (most := MOST_STEPS if self.scans else 0):
+            wrong.append(f"over {most} search steps")
+        if self.step_queries > MOST_STEP_QUERIES:
+            wrong.append(f"over {MOST_STEP_QUERIES} queries in a search step")
         return ", ".join(wrong)
 
     def as_dict(self) -> dict[str, Any]:
@@ -66,14 +78,15 @@ def superuser() -> Client:
     return client
 
 
-def visit_all(times: int = TIMES) -> Iterator[Visit]:
-    """Yield a visit of every page there is."""
+def visit_all(times: int = TIMES, only: str = "") -> Iterator[Visit]:
+    """Yield a visit of every page whose name matches the regular expression `only`."""
     client, log = superuser(), logging.getLogger("django.request")
     level = log.level
     log.setLevel(logging.CRITICAL)  # what is refused is expected, or told
     try:
         for page in every_page():
-            yield visit(client, page, times)
+            if re.search(only, page.name):
+                yield visit(client, page, times)
     finally:
         log.setLevel(level)
 
@@ -81,16 +94,18 @@ def visit_all(times: int = TIMES) -> Iterator[Visit]:
 def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
     """Ask for a page so often, and return what it took: the median time, the most queries."""
     took, asked, status = [], [], 0
+    scans: list[list[int]] = []
     worked = _cpu()
     slowest = (0.0, "")
     for _ in range(times):
         ContentType.objects.clear_cache()
         connection.queries_log.clear()
-        with CaptureQueriesContext(connection) as queries:
+        with CaptureQueriesContext(connection) as queries, _search_steps() as steps:
             began = time.perf_counter()
             status = client.get(page.address).status_code
             took.append((time.perf_counter() - began) * 1000)
-        asked.append(sum(not query["sql"].startswith(FRAMES) for query in queries.captured_queries))
+        asked.append(sum(not query["sql"].startswith(FRAMES) for query in queries.captured_queries) - sum(steps))
+        scans.append(steps)
         slowest = max([slowest, *((float(query["time"]) * 1000, query["sql"]) for query in queries.captured_queries)])
     ended = _cpu()
     return Visit(
@@ -103,8 +118,27 @@ def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
         queries=max(asked),
         most_milliseconds=page.most_milliseconds,
         scans=page.scans,
+        steps=max(map(len, scans)),
+        step_queries=max((number for steps in scans for number in steps), default=0),
         slowest=f"{slowest[0]:.0f} ms: {' '.join(slowest[1].split())}",
     )
+
+
+@contextmanager
+def _search_steps() -> Iterator[list[int]]:
+    """Yield a list that receives the number of queries of each step that a job search takes."""
+    steps: list[int] = []
+    step = Scan._step
+
+    def counted(scan: Scan, wanted: int) -> list[int]:
+        before = len(connection.queries_log)
+        try:
+            return step(scan, wanted)
+        finally:
+            steps.append(len(connection.queries_log) - before)
+
+    with mock.patch.object(Scan, "_step", counted):
+        yield steps
 
 
 def _cpu() -> float | None:

@@ -30,6 +30,7 @@ from django_pgbus.models import (
     StreamLog,
     Subscription,
     UniquenessKey,
+    Worker,
 )
 from django_pgbus.search import JobFilter
 from django_pgbus.search.errors import error_groups
@@ -49,6 +50,7 @@ SEARCHES: Final = {"a path": "import", "nothing": "no such thing"}
 
 
 MONITORS: Final = "pgbus/"
+SEARCH: Final = 2000  # milliseconds that a job search may take
 SCRAPE: Final = 300  # milliseconds that the numbers for monitors may take
 
 
@@ -64,7 +66,7 @@ class Page:
     address: str
     status: int = 200
     most_milliseconds: float = 1000
-    scans: bool = False  # A job search runs one query per step until its time limit, so its query count varies.
+    scans: bool = False  # A job search reads in steps, whose number depends on the rows and the machine.
 
 
 class Examples:
@@ -114,6 +116,7 @@ class Examples:
         of_group = {"stream": self.stream.pk, "group": "totals"}
         waiting, dead = failed.filter(status="ready").earliest("pk"), failed.filter(status="dead").earliest("pk")
         key = {"key": Semaphore.objects.get(key=self.parked.key).key}
+        task, group = self.error_group["of"], self.error_group["group"]
         return {
             "pgbus_semaphore_changelist": {
                 "": {},
@@ -155,7 +158,7 @@ class Examples:
             "pgbus_error_changelist": {
                 "": {},
                 "of the last hour": {"since": "1h"},
-                "of a task": {"task": self.error_group["of"]},
+                "of a task": {"task": task},
                 "of no task": {"task": "no such thing"},
             },
             "pgbus_error_retry": {"": self.error_group},
@@ -167,6 +170,12 @@ class Examples:
                 "of all jobs, dead in the last hour": {"state": "dead", "since": "1h"},
                 "of all jobs, of a missing task": {"task": "no.such.task"},
                 "of all jobs, with an exception": {"exception": "ValueError"},
+                "of all jobs, of an error group": {"state": "dead", "task": task, "error_group": group},
+                "of all jobs, of a missing error group": {"error_group": "dead-" + "0" * 16},
+                "of all jobs, of a missing group of retries": {"error_group": "retry-" + "0" * 16},
+                "of all jobs, of a worker": {"worker": Worker.objects.earliest("name").pk},
+                "of all jobs, searched for an argument": {"q": 42},
+                "of all jobs, searched for an error": {"q": "row 77 could not"},
             },
             "pgbus_runcount_changelist": {
                 "": {},
@@ -245,7 +254,7 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
             and JobSearch.of(parameters).is_active
         )
         address = f"/{route}?{urlencode(query)}".rstrip("?")
-        yield Page(f"{name} {label}".rstrip(), address, status, 2000 if scans else 1000, scans)
+        yield Page(f"{name} {label}".rstrip(), address, status, SEARCH if scans else 1000, scans)
 
 
 def _model(route: str) -> Any:

@@ -1,12 +1,13 @@
 """
 Measure every pgbus admin page on a large database.
 
-    python tools/scale/run.py [--rows 1000000] [--compare] [--json] [--keep] [--slow]
+    python tools/scale/run.py [--rows 1000000] [--compare] [--json] [--keep] [--again] [--only REGEX] [--slow]
 
 The tool starts PostgreSQL on disk, or uses DATABASE_URL, which must name a superuser. It creates and fills a database,
 visits each page as a superuser, and drops the database. The exit status is 1 if a page takes more than a second or 25
-queries, or returns an unexpected status. `--compare` first runs with a thousand rows, and also fails if a page needs
-more queries on the large database.
+queries, or returns an unexpected status. A job search may take two seconds and, beside its 25 queries, 40 steps of five
+queries. `--compare` first runs with a thousand rows, and also fails if any other page needs more queries on the large
+database.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ def main() -> int:
     parser.add_argument("--json", action="store_true", help="print one JSON document instead of a table")
     parser.add_argument("--keep", action="store_true", help="keep the databases and print their location")
     parser.add_argument("--again", action="store_true", help="reuse the databases that --keep left at DATABASE_URL")
+    parser.add_argument("--only", default="", metavar="REGEX", help="measure only the pages whose name matches")
     parser.add_argument("--slow", action="store_true", help="print the slowest statement of each page")
     options = parser.parse_args()
     sizes = sorted({*([FEW] if options.compare else []), options.rows})
@@ -57,7 +59,7 @@ def main() -> int:
         prepare(url)
         for rows in sizes:
             with database(url, rows, keep=options.keep, again=options.again):
-                found[rows] = measured(rows, quiet=options.json)
+                found[rows] = measured(rows, quiet=options.json, only=options.only)
     return report(found, options)
 
 
@@ -131,13 +133,13 @@ def _at(url: str, name: str) -> str:
 # --- the figures --------------------------------------------------------------------------------------
 
 
-def measured(rows: int, *, quiet: bool) -> dict[str, Any]:
+def measured(rows: int, *, quiet: bool, only: str) -> dict[str, Any]:
     """Return the visits by page."""
     from tools.scale.measure import visit_all
     from tools.scale.tools import visit_tools
 
     found = {}
-    for visit in chain(visit_all(), visit_tools()):
+    for visit in chain(visit_all(only=only), visit_tools(only)):
         found[visit.page] = visit
         if not quiet and visit.complaint:
             print(f"{rows:,} rows: {visit.page}: {visit.complaint}", file=sys.stderr)
@@ -147,8 +149,13 @@ def measured(rows: int, *, quiet: bool) -> dict[str, Any]:
 def report(found: dict[int, dict[str, Any]], options: argparse.Namespace) -> int:
     """Print the table, and return the exit code."""
     many = found[options.rows]
+    if not many:
+        print(f"No page name matches {options.only!r}.", file=sys.stderr)
+        return 1
     few = found.get(FEW, {}) if options.compare else {}
-    grown = {name for name in few.keys() & many.keys() if few[name].queries != many[name].queries}
+    grown = {
+        name for name in few.keys() & many.keys() if few[name].queries != many[name].queries and not many[name].scans
+    }
     wrong = {name for name, visit in many.items() if visit.complaint} | grown
     if options.json:
         pages = [
@@ -158,11 +165,13 @@ def report(found: dict[int, dict[str, Any]], options: argparse.Namespace) -> int
         print(json.dumps({"rows": options.rows, "pages": pages, "wrong": sorted(wrong)}, indent=2))
         return bool(wrong)
     width = max(map(len, many))
-    print(f"{'page':<{width}}  status      ms     cpu  queries")
+    print(f"{'page':<{width}}  status      ms     cpu  steps  queries")
     for name, visit in many.items():
         of_few = f" ({few[name].queries} of few)" if name in grown else ""
         cpu = "" if visit.cpu is None else f"{visit.cpu:.0f}"
-        figures = f"{visit.status:>6} {visit.milliseconds:>7.0f} {cpu:>7}  {visit.queries:>7}{of_few}"
+        figures = (
+            f"{visit.status:>6} {visit.milliseconds:>7.0f} {cpu:>7}  {visit.steps or '':>5}  {visit.queries:>7}{of_few}"
+        )
         print(f"{name:<{width}}  {figures}  {visit.complaint}")
         if options.slow or visit.complaint:
             print(f"    {visit.slowest[:600]}")

@@ -7,6 +7,7 @@ their queries.
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from statistics import median
@@ -34,6 +35,7 @@ def questions(rows: Examples) -> dict[str, dict[str, dict[str, Any]]]:
         },
         "pgbus_job": {"": {"id": rows.parked.pk}},
         "pgbus_dead_letters": {"": {}, "searched for nothing": {"text": "no such thing"}},
+        "pgbus_errors": {"": {}, "of the last hour": {"since": "1h"}},
         "pgbus_locks": {"": {}},
         "pgbus_concurrency": {"": {}, "of a key": {"key": rows.parked.key}},
         "pgbus_batches": {"": {}, "one": {"id": rows.batch.pk}},
@@ -48,8 +50,8 @@ def questions(rows: Examples) -> dict[str, dict[str, dict[str, Any]]]:
     }
 
 
-def visit_tools() -> Iterator[Visit]:
-    """Yield a visit of every tool; its status is 200 for an answer, 500 for a refusal."""
+def visit_tools(only: str = "") -> Iterator[Visit]:
+    """Yield a visit of each question whose name matches `only`. Its status is 200 for an answer, 500 for an error."""
     from django_pgbus.observability.mcp.server import answer
     from django_pgbus.observability.mcp.tools import TOOLS
 
@@ -58,6 +60,8 @@ def visit_tools() -> Iterator[Visit]:
         if name not in asked:
             raise NoExample(f"the tool {name}: say in tools/scale/tools.py what to ask it")
         for label, given in asked[name].items():
+            if not re.search(only, page := f"{name} {label}".rstrip()):
+                continue
             took, answered = [], None
             for _ in range(TIMES):
                 began = time.perf_counter()
@@ -65,7 +69,7 @@ def visit_tools() -> Iterator[Visit]:
                 took.append((time.perf_counter() - began) * 1000)
             assert answered is not None
             yield Visit(
-                page=f"{name} {label}".rstrip(),
+                page=page,
                 address="",
                 status=500 if answered.is_error else 200,
                 expected=200,
