@@ -159,16 +159,16 @@ def test_focus_scrolling_and_what_is_open_stay(shop_with_runs: None, clocked: An
     resume(page)
     page.locator("#pgbus-hour summary").click()
     page.evaluate("() => document.querySelector('#pgbus-hour .pgbus-scroll').scrollTop = 120")
-    page.locator("#pgbus-cards a[href*='/deadletter/']").focus()
+    page.locator("#pgbus-cards a[href*='/error/']").focus()
     page.evaluate("() => scrollTo(0, 200)")
     before = page.evaluate("() => scrollY")
     DeadLetter.objects.all().delete()
     RunCount.objects.filter(queue="mail_receipts").delete()
     turn(page, clocked)
     page.wait_for_function(
-        "() => document.querySelector(\"#pgbus-cards a[href*='/deadletter/'] strong\").textContent === '0'"
+        "() => document.querySelector(\"#pgbus-cards a[href*='/error/'] strong\").textContent === '0'"
     )
-    assert page.evaluate("() => document.activeElement.getAttribute('href')").endswith("/deadletter/")
+    assert page.evaluate("() => document.activeElement.getAttribute('href')").endswith("/error/")
     assert page.evaluate("() => document.querySelector('#pgbus-hour').open")
     assert page.evaluate("() => document.querySelector('#pgbus-hour .pgbus-scroll').scrollTop") == 120
     assert page.evaluate("() => scrollY") == before > 0
