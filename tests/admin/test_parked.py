@@ -206,3 +206,24 @@ def test_a_holder_whose_worker_fell_silent_does_not_beat(admin_client: Client) -
         text = page(admin_client, job)
         assert "leased until " not in text
         assert "unresponsive since" in text
+
+
+@pytest.mark.parametrize("most", [1, 100])
+def test_a_kind_is_listed_in_full_whether_it_is_rare_or_common(admin_client: Client, monkeypatch, most: int) -> None:
+    monkeypatch.setattr("django_pgbus.admin.jobs.parked.MAX_SCANNED_ROWS", most)
+    rows.a_parked("a")
+    waiting = [
+        rows.a_parked(key, waits_for="key", parked_at=rows.now() - timedelta(minutes=ago)).pk
+        for key, ago in (("c", 3), ("b", 2), ("a", 1))
+    ]
+    assert found(admin_client, MODEL, waits_for="key") == waiting
+
+
+def test_a_search_for_an_event_reads_only_the_newest_parked_jobs(admin_client: Client, monkeypatch) -> None:
+    monkeypatch.setattr("django_pgbus.admin.common.base.MAX_SCANNED_ROWS", 1)
+    event = "0192b3f4-aaaa-7000-8000-0123456789ab"
+    jobs = [
+        rows.a_parked(event_id=event, topic="orders.paid", parked_at=rows.now() - timedelta(minutes=ago)).pk
+        for ago in (3, 2, 1)
+    ]
+    assert found(admin_client, MODEL, q=event) == jobs[1:]

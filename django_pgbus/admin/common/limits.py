@@ -67,7 +67,10 @@ class BoundedPaginator(AnyPaginator):
     def found(self) -> int:
         """Return the number of rows, capped at `MAX_COUNT` + 1."""
         rows: Any = self.object_list
-        return int(rows.order_by().values("pk")[: MAX_COUNT + 1].count())
+        # Keep the order of the index on event ids. Without it PostgreSQL scans the table, expecting to meet enough event
+        # copies early, and reads all of it if they are at its end.
+        ordering = ["-event_id"] if "-event_id" in rows.query.order_by[:1] else []
+        return int(rows.order_by(*ordering).values("pk")[: MAX_COUNT + 1].count())
 
     @cached_property
     def count(self) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from django.contrib import admin
-from django.db.models import F, QuerySet
+from django.db.models import BooleanField, F, Func, QuerySet, Subquery
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -14,6 +14,8 @@ from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common.filters import parse_event_id
+from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS
 from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter, UnindexedQueueFilter
 from django_pgbus.admin.jobs.actions import DISCARD, RUN_NOW
 from django_pgbus.admin.jobs.base import BaseJobAdmin
@@ -39,6 +41,28 @@ class WaitsForFilter(ChoiceFilter):
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
         """Return the things a job can wait for."""
         return [(value, capfirst(label)) for value, label in BlockedExecution.WaitsFor.choices]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        """
+        Return the jobs that wait for the chosen kind. Select them by id, unless there are too many to sort.
+
+        PostgreSQL would otherwise read the table in the list's order until the page is full. That reads every row if the
+        few jobs of this kind were parked last.
+        """
+        if self.value() is None or request.GET.get("key"):
+            return super().queryset(request, queryset)
+        matching = queryset.filter(waits_for=self.value())
+        ids = matching.order_by("key").values("pk")[: MAX_SCANNED_ROWS + 1]
+        if ids.count() > MAX_SCANNED_ROWS:
+            return matching
+        among = Func(
+            F("pk"),
+            Subquery(ids),
+            template="(%(expressions)s))",
+            arg_joiner=" = ANY (ARRAY",
+            output_field=BooleanField(),
+        )
+        return queryset.filter(among)
 
 
 class KeyFilter(LinkedValueFilter):
@@ -85,6 +109,10 @@ class ParkedAdmin(BaseJobAdmin):
     def has_discard_permission(self, request: HttpRequest) -> bool:
         """Return whether the user may discard jobs."""
         return self.may(request, DISCARD)
+
+    def searches_text(self, term: str) -> bool:
+        """Return whether the search has no index. In this table, that includes a search for an event id."""
+        return super().searches_text(term) or parse_event_id(term) is not None
 
     def get_ordering(self, request: HttpRequest) -> Any:
         """
