@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from time import monotonic
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -24,7 +25,7 @@ from django_pgbus.search.errors import ErrorGroup, ErrorGroups, GroupState
 from django_pgbus.tasks.results import parsed_id
 
 GROUPS_PER_PAGE: Final = 50
-SCAN_SECONDS: Final = 0.5  # Leaves half a second for the tabs, the sample messages and rendering.
+SCAN_SECONDS: Final = 0.6  # Includes the tab counts, and leaves 0.4 s for the sample messages and rendering.
 PERIODS: Final[dict[str, Text]] = {
     "": _("Any time"),
     "1h": _("Last hour"),
@@ -49,6 +50,7 @@ class ErrorsAdmin(GroupActionAdmin):
         """Show the groups, largest first."""
         if not (states := self.visible_states(request)):
             raise PermissionDenied
+        deadline = monotonic() + SCAN_SECONDS
         chosen, cursor = chosen_filters(request.GET), clean_parameter(request.GET, "cursor")
         context: dict[str, Any] = {
             "title": _("Errors"),
@@ -70,7 +72,7 @@ class ErrorsAdmin(GroupActionAdmin):
         else:
             offset = parsed_id(request.GET.get("offset", "")) or 0
             found = errors.error_groups(
-                filter, cursor=cursor, seconds=SCAN_SECONDS, limit=GROUPS_PER_PAGE, offset=offset
+                filter, cursor=cursor, seconds=max(deadline - monotonic(), 0), limit=GROUPS_PER_PAGE, offset=offset
             )
             context |= {
                 "rows": [self._row(request, group, chosen, cursor) for group in found.groups],

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from time import monotonic
 from typing import Any, Final
 
 from django.contrib.admin.utils import quote
@@ -56,7 +57,9 @@ TABLE_LABELS: Final[dict[str, Text]] = {
 PER_PAGE: Final = 50
 # If the query over all job tables times out, each table is queried separately with this timeout.
 PER_TABLE_TIMEOUT_MS: Final = 1_000
-SEARCH_SECONDS: Final = 1.2
+# A search stops this long after the page began, so that slow tab counts do not add to its time. It always gets the minimum.
+SEARCH_SECONDS: Final = 1.3
+MIN_SEARCH_SECONDS: Final = 0.3
 SEARCH_STEPS: Final = 30  # Limits the number of queries, however fast the steps are.
 # The list counts matches only briefly, and shows "N+" if that is not enough. A confirmation page counts them all.
 COUNT_SECONDS: Final = 0.3
@@ -114,8 +117,10 @@ class AllJobsAdmin(MatchingAdmin):
 
     def _list(self, request: HttpRequest) -> HttpResponse:
         """Render one page of the combined list: the newest jobs, or those that match the search."""
+        deadline = monotonic() + SEARCH_SECONDS
         search = JobSearch.of(request.GET)
         places = self.visible_places(request)
+        tab_links = tabs(self, request, "" if search.is_active else ALL)
         snapshot = job_status.read_snapshot()
         below = parsed_id(request.GET.get("below", ""))
         cursor = clean_parameter(request.GET, "cursor") or str(below or "")
@@ -124,7 +129,7 @@ class AllJobsAdmin(MatchingAdmin):
             if not search.is_active:
                 found = self._newest([place for place in places if place in stats.OPEN], below or stats.MAX_JOB_ID)
             elif wanted := search.job_filter(places, snapshot):
-                found = self._searched(request, search, wanted, cursor)
+                found = self._searched(request, search, wanted, cursor, deadline)
         except InvalidSearchError as error:
             wanted, problem = None, str(error)
         following = search.query_string(**found.following) if found.following else ""
@@ -133,7 +138,7 @@ class AllJobsAdmin(MatchingAdmin):
         refreshes = not (search.text or problem or found.cut_short)
         context = {
             "title": _("Jobs"),
-            "tabs": tabs(self, request, "" if search.is_active else ALL),
+            "tabs": tab_links,
             "form": self.search_form(request, search, found.jobs, snapshot),
             "clear_url": self.url("changelist") if search.is_active else "",
             "problem": problem,
@@ -164,10 +169,13 @@ class AllJobsAdmin(MatchingAdmin):
             following={"below": ids[PER_PAGE - 1]} if len(ids) > PER_PAGE else {},
         )
 
-    def _searched(self, request: HttpRequest, search: JobSearch, wanted: JobFilter, cursor: str) -> JobPage:
+    def _searched(
+        self, request: HttpRequest, search: JobSearch, wanted: JobFilter, cursor: str, deadline: float
+    ) -> JobPage:
         """Return the page of matching jobs that starts at `cursor`, and count the matches."""
+        seconds = max(deadline - monotonic(), MIN_SEARCH_SECONDS)
         try:
-            found = find(wanted, cursor=cursor, limit=PER_PAGE, seconds=SEARCH_SECONDS, steps=SEARCH_STEPS)
+            found = find(wanted, cursor=cursor, limit=PER_PAGE, seconds=seconds, steps=SEARCH_STEPS)
         except ValueError as error:
             raise InvalidSearchError(gettext("The link to this page is not valid. Search again.")) from error
         page = JobPage(jobs=found.jobs, following={"cursor": found.cursor} if found.cursor else {})
@@ -179,7 +187,7 @@ class AllJobsAdmin(MatchingAdmin):
         if not cursor and (page.cut_short or not found.cursor):
             page.matches = Count(len(found.jobs), page.cut_short)
         elif not page.cut_short:
-            counted = count_matches(wanted, COUNT_SECONDS, COUNT_STEPS)
+            counted = count_matches(wanted, min(max(deadline - monotonic(), 0), COUNT_SECONDS), COUNT_STEPS)
             page.matches = Count(max(counted.number, len(found.jobs)), counted.more)
         if search.text and not search.has_filters and not cursor:
             self._add_exact_matches(request, search.text, page)
