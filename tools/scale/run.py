@@ -109,6 +109,8 @@ def database(url: str, rows: int, *, keep: bool, again: bool) -> Iterator[None]:
         if not again:
             began = time.monotonic()
             seed(rows)
+            with connection.cursor() as cursor:
+                cursor.execute("VACUUM")  # Otherwise autovacuum would do it during the measurement.
             print(f"{rows:,} rows: seeded in {time.monotonic() - began:.0f} s, {_size(url, name)}", file=sys.stderr)
         yield
     finally:
