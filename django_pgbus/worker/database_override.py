@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
 from django.conf import settings
 from django.core.signals import setting_changed
 from django.db import connections
@@ -15,6 +19,20 @@ def use_database(alias: str) -> None:
         raise ValueError(f"There is no database {alias!r}. DATABASES has {', '.join(sorted(connections))}.")
     if alias == database():
         return
-    changed = {**(getattr(settings, "PGBUS", None) or {}), "DATABASE": alias}
-    settings.PGBUS = changed
-    setting_changed.send(use_database, setting="PGBUS", value=changed, enter=True)
+    _replace_setting({**(getattr(settings, "PGBUS", None) or {}), "DATABASE": alias})
+
+
+@contextmanager
+def restoring_database() -> Iterator[None]:
+    """Undo `use_database()` at the end of the block, so that the routers choose the alias again if they did before."""
+    before = getattr(settings, "PGBUS", None)
+    try:
+        yield
+    finally:
+        if getattr(settings, "PGBUS", None) is not before:
+            _replace_setting(before or {})
+
+
+def _replace_setting(value: dict[str, Any]) -> None:
+    settings.PGBUS = value
+    setting_changed.send(use_database, setting="PGBUS", value=value, enter=True)

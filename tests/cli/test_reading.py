@@ -17,7 +17,7 @@ from django.db import OperationalError
 
 import django_pgbus
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.management.cli import status, text
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
 from django_pgbus.models import Worker
@@ -101,6 +101,7 @@ def test_the_database_option_applies_to_one_call():
     line.put()
     assert listed("--database", "other") == []
     assert database() == "default"
+    assert get_settings().DATABASE is None
 
 
 def test_show_names_the_job_that_blocks_a_parked_job(django_capture_on_commit_callbacks):

@@ -33,7 +33,7 @@ from django_pgbus.management.cli.base import UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.text import escaped
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.worker.database_override import use_database
+from django_pgbus.worker.database_override import restoring_database, use_database
 
 SUBCOMMANDS: Final = {
     subcommand.name: subcommand
@@ -112,18 +112,14 @@ def _accept_django_options(parser: ArgumentParser) -> None:
 @contextmanager
 def _using(alias: str | None) -> Iterator[None]:
     """Use another database in the block only, since the process goes on after `call_command()`."""
-    try:
-        before = database()
-        if alias is not None:
-            use_database(alias)
-    except (ValueError, ImproperlyConfigured) as error:
-        raise UsageError(str(error)) from error
-    try:
+    with restoring_database():
+        try:
+            use_database(database() if alias is None else alias)
+        except (ValueError, ImproperlyConfigured) as error:
+            raise UsageError(str(error)) from error
         if (vendor := db.connections[database()].vendor) != "postgresql":
             raise UsageError(f"Expected PostgreSQL, but the database {database()!r} is {vendor}.")
         yield
-    finally:
-        use_database(before)
 
 
 @contextmanager
