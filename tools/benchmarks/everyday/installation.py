@@ -1,0 +1,269 @@
+"""
+One queue with its own PostgreSQL cluster, producer and worker, and the measurements that can be taken of it.
+
+A cluster of its own lets the postmaster's process tree account for all of a queue's database work, including sessions that
+have already ended. The producer's session counts; the producer's own process does not.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import random
+import shlex
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import psycopg
+
+from django_pgbus.embedded import EmbeddedPostgres
+from tools.benchmarks import machine
+from tools.benchmarks.everyday import cpu
+from tools.benchmarks.everyday.queues import PROJECT, Queue
+from tools.benchmarks.figures import percentile
+from tools.benchmarks.redis import Redis
+from tools.benchmarks.systems import ROOT
+
+POSTGRES: Final = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "shared_buffers": "128MB"}
+DATABASE: Final = "everyday"
+TIMEOUT: Final = 90.0  # the longest wait for a worker to run the jobs that were sent
+COUNTERS: Final = f"SELECT xact_commit + xact_rollback, sessions FROM pg_stat_database WHERE datname = '{DATABASE}'"
+SESSIONS: Final = r"""
+    SELECT pid, CASE WHEN backend_type = 'client backend'
+        THEN application_name || ': ' || left(regexp_replace(query, '\s+', ' ', 'g'), 60) ELSE backend_type END
+    FROM pg_stat_activity
+"""
+
+
+@dataclass(frozen=True)
+class Reading:
+    """An installation's cumulative counters at one moment."""
+
+    at: float
+    worker_seconds: float
+    server_seconds: float
+    transactions: int
+    sessions: int
+    threads: dict[int, cpu.ThreadUsage]
+
+
+@dataclass(frozen=True)
+class Trickle:
+    """The cost of a steady flow of jobs."""
+
+    figures: dict[str, float]
+    threads: dict[str, tuple[float, float]] = field(default_factory=dict)  # (CPU ms, wake-ups) per job, by name
+
+
+class Installation:
+    """A queue that is ready to be measured once `install()` has returned. Call `close()` in any case."""
+
+    def __init__(self, name: str, queue: Queue, conn_max_age: int = 0, *, by_thread: bool = False) -> None:
+        self.name, self.queue, self.conn_max_age, self.by_thread = name, queue, conn_max_age, by_thread
+        self._cleanup = contextlib.ExitStack()
+        self._worker: subprocess.Popen[bytes] | None = None
+        self._sent = 0
+
+    def install(self) -> None:
+        """Start the servers and the producer, which creates the tables."""
+        enter = self._cleanup.enter_context
+        folder = enter(tempfile.TemporaryDirectory(prefix="pgbus-bench-", dir=os.environ.get("BENCH_FOLDER")))
+        self._log = Path(folder, "log")
+        self._output = enter(self._log.open("ab"))
+        postgres = EmbeddedPostgres(f"{folder}-db", keep=False).start(**POSTGRES)
+        self._cleanup.callback(postgres.stop, "immediate")
+        self._admin = enter(psycopg.connect(postgres.url(), autocommit=True))
+        self._admin.execute(f"CREATE DATABASE {DATABASE}")
+        self._database = enter(psycopg.connect(postgres.url(DATABASE), autocommit=True))
+        self._servers = [machine.parent_of(self._admin.info.backend_pid)]
+        broker = ""
+        if self.queue.kind == "celery":
+            keys = enter(enter(contextlib.closing(Redis())).fresh())
+            broker = keys.url
+            self._servers.append(int(keys.told("process_id")))
+        self._settings = {
+            "apps": [self.queue.app] if self.queue.app else [],
+            "backend": self.queue.backend,
+            "kind": self.queue.kind,
+            "broker": broker,
+            "database": postgres.database(DATABASE, CONN_MAX_AGE=self.conn_max_age),
+            "name_threads": self.by_thread,
+        }
+        self._producer = enter(self._start(f"{PROJECT}.producer", stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        self._cleanup.callback(self._producer.kill)
+        self._cleanup.callback(self.kill_worker)
+        self._await_producer()
+
+    def close(self) -> None:
+        self._cleanup.close()
+
+    def start_worker(self) -> None:
+        """Start the worker and wait until it has run one job."""
+        self._worker = self._start(self.queue.worker, stdout=self._output)
+        self._request(times=[0])
+        self._await_producer()
+        self._sent += 1
+        self._wait(lambda: self._rows() >= self._sent)
+
+    def kill_worker(self) -> None:
+        if self._worker is not None:
+            for pid in machine.family(self._worker.pid):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            self._worker.wait()
+            self._worker = None
+
+    def trickle(self, rate: float, seconds: float, warm_up: float, seed: int = 1) -> Trickle:
+        """
+        Send jobs at random times, and measure the `seconds` that follow the warm-up.
+
+        Jobs are flowing at both ends of that window, so work that is deferred past its end is offset by work from before
+        its start. That includes the transaction counts, which each session reports up to a second late.
+        """
+        generator, begin = random.Random(seed), time.time() + warm_up
+        times = [begin - generator.uniform(0, warm_up) for _ in range(round(rate * warm_up))]
+        times += [begin + generator.uniform(0, seconds) for _ in range(round(rate * seconds))]
+        self._request(times=sorted(times))
+        self._sent += len(times)
+        time.sleep(max(0, begin - time.time()))
+        before = self._read()
+        time.sleep(max(0, begin + seconds - time.time()))
+        after = self._read()
+        self._await_producer()
+        self._wait(lambda: self._rows() >= self._sent)
+        query = "SELECT waited FROM everyday_row WHERE at BETWEEN %s AND %s"
+        waits = [row[0] for row in self._database.execute(query, [before.at, after.at])]
+        return _per_job(before, after, waits)
+
+    def drain(self, backlog: int, seconds: float) -> float:
+        """Return the jobs a second that a new worker runs from a backlog, until it is empty or `seconds` have passed."""
+        self.kill_worker()
+        done = self._rows()
+        self._request(backlog=backlog - (self._sent - done))  # A slow worker has left jobs from the previous drain.
+        self._await_producer()
+        self._sent = done + backlog
+        self._database.execute("VACUUM ANALYZE")
+        began = time.time()
+        self._worker = self._start(self.queue.worker, stdout=self._output)
+        progress = f"SELECT count(*), max(at) - min(at) FROM everyday_row WHERE at > {began}"
+
+        def finished() -> bool:
+            count, elapsed = self._database.execute(progress).fetchall()[0]
+            return bool(count >= backlog or (elapsed or 0) >= seconds)
+
+        self._wait(finished, pause=0.25)
+        count, elapsed = self._database.execute(progress).fetchall()[0]
+        self.kill_worker()
+        return float((count - 1) / elapsed)
+
+    def _start(self, arguments: str, **streams: Any) -> subprocess.Popen[bytes]:
+        environment = os.environ | {
+            "PYTHONPATH": os.pathsep.join(str(folder) for folder in (self.queue.package, ROOT) if folder),
+            "DJANGO_SETTINGS_MODULE": f"{PROJECT}.settings",
+            "BENCH_EVERYDAY": json.dumps(self._settings),
+        }
+        command = [self.queue.python, "-m", *shlex.split(arguments)]
+        return subprocess.Popen(command, env=environment, cwd=self._log.parent, stderr=self._output, **streams)
+
+    def _request(self, **request: Any) -> None:
+        assert self._producer.stdin is not None
+        self._producer.stdin.write(json.dumps(request).encode() + b"\n")
+        self._producer.stdin.flush()
+
+    def _await_producer(self) -> None:
+        assert self._producer.stdout is not None
+        if not self._producer.stdout.readline():
+            raise self._error("the producer exited")
+
+    def _check_worker(self) -> None:
+        if self._worker is None or self._worker.poll() is not None:
+            raise self._error("the worker exited")
+
+    def _wait(self, condition: Callable[[], bool], pause: float = 0.05) -> None:
+        deadline = time.monotonic() + TIMEOUT
+        while not condition():
+            self._check_worker()
+            if time.monotonic() > deadline:
+                raise self._error(f"expected {self._sent} jobs to have run after {TIMEOUT:g} s, got {self._rows()}")
+            time.sleep(pause)
+
+    def _error(self, problem: str) -> RuntimeError:
+        return RuntimeError(f"{self.name}: {problem}. Output:\n{self._log.read_text(errors='replace')[-3000:]}")
+
+    def _value(self, query: str) -> Any:
+        return self._database.execute(query).fetchall()[0][0]
+
+    def _rows(self) -> int:
+        return int(self._value("SELECT count(*) FROM everyday_row"))
+
+    def _read(self) -> Reading:
+        assert self._worker is not None
+        transactions, sessions = self._admin.execute(COUNTERS).fetchall()[0]
+        parents = {pid: process.parent for pid, process in machine.spent_by_all().items()}
+        worker = machine.descendants(parents, [self._worker.pid])
+        # The benchmark's own two sessions are not part of the queue's cost.
+        server = machine.descendants(parents, self._servers)
+        server -= {self._admin.info.backend_pid, self._database.info.backend_pid}
+        totals = time.time(), cpu.tree_seconds(worker), cpu.tree_seconds(server)
+        threads = {}
+        if self.by_thread:
+            names = dict(self._admin.execute(SESSIONS).fetchall())
+            threads = {tid: one._replace(name=f"worker    {one.name}") for tid, one in cpu.threads(worker).items()}
+            for pid, one in cpu.threads(server).items():
+                threads[pid] = one._replace(name=f"postgres  {names.get(pid, 'postmaster or other')}")
+        return Reading(*totals, transactions, sessions, threads)
+
+
+def _per_job(before: Reading, after: Reading, waits: list[float]) -> Trickle:
+    if not (jobs := len(waits)):
+        raise RuntimeError(f"No job ran during the {after.at - before.at:.1f} s of a measurement. Measure for longer.")
+    worker = 1000 * (after.worker_seconds - before.worker_seconds) / jobs
+    server = 1000 * (after.server_seconds - before.server_seconds) / jobs
+    threads: dict[str, tuple[float, float]] = {}
+    for tid, now in after.threads.items():
+        earlier = before.threads.get(tid, cpu.ThreadUsage("", 0, 0))
+        spent, wakeups = threads.get(now.name, (0, 0))
+        threads[now.name] = (
+            spent + 1000 * (now.seconds - earlier.seconds) / jobs,
+            wakeups + (now.wakeups - earlier.wakeups) / jobs,
+        )
+    if threads:
+        threads["ended threads and sessions"] = (worker + server - sum(spent for spent, _ in threads.values()), 0)
+    figures = {
+        "cpu_ms": worker + server,
+        "worker_ms": worker,
+        "server_ms": server,
+        "transactions": (after.transactions - before.transactions) / jobs,
+        "sessions": (after.sessions - before.sessions) / jobs,
+        "wait_p50_ms": 1000 * (percentile(waits, 50) or 0),
+        "jobs_a_second": jobs / (after.at - before.at),
+    }
+    return Trickle(figures, threads)
+
+
+@contextlib.contextmanager
+def running(installations: Sequence[Installation]) -> Iterator[None]:
+    """Install the queues and start their workers in parallel, and remove them all afterwards."""
+
+    def start(installation: Installation) -> None:
+        installation.install()
+        installation.start_worker()
+
+    with contextlib.ExitStack() as stack:
+        # Redis ends with the thread that started it, so the threads must outlive the installations.
+        threads = stack.enter_context(ThreadPoolExecutor(4))
+        for installation in installations:
+            stack.callback(installation.close)
+        started = [threads.submit(start, installation) for installation in installations]
+        for error in [future.exception() for future in started]:
+            if error:
+                raise error
+        yield

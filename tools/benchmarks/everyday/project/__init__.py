@@ -1,0 +1,1 @@
+"""The Django project of the everyday workload. Environment variables select the queue and the kind of job."""

@@ -1,0 +1,33 @@
+"""Create the tables, then enqueue jobs on request. Each request is a JSON line on stdin."""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+
+import django
+from django.core.management import call_command
+from django.db import transaction
+
+
+def main() -> None:
+    django.setup()
+    from tools.benchmarks.everyday.project.jobs import send
+
+    call_command("migrate", run_syncdb=True, verbosity=0)
+    print("ready", flush=True)
+    for line in sys.stdin:
+        request = json.loads(line)
+        for due in request.get("times", ()):
+            time.sleep(max(0, due - time.time()))
+            send(time.time())
+        if backlog := request.get("backlog"):
+            with transaction.atomic():
+                for _ in range(backlog):
+                    send(time.time())
+        print("done", flush=True)
+
+
+if __name__ == "__main__":
+    main()
