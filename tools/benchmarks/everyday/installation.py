@@ -83,12 +83,12 @@ class Installation:
         self._admin = enter(psycopg.connect(postgres.url(), autocommit=True))
         self._admin.execute(f"CREATE DATABASE {DATABASE}")
         self._database = enter(psycopg.connect(postgres.url(DATABASE), autocommit=True))
-        self._servers = [machine.parent_of(self._admin.info.backend_pid)]
+        self.servers = [machine.parent_of(self._admin.info.backend_pid)]
         broker = ""
         if self.queue.kind == "celery":
             keys = enter(enter(contextlib.closing(Redis())).fresh())
             broker = keys.url
-            self._servers.append(int(keys.told("process_id")))
+            self.servers.append(int(keys.told("process_id")))
         self._settings = {
             "apps": [self.queue.app] if self.queue.app else [],
             "backend": self.queue.backend,
@@ -108,10 +108,7 @@ class Installation:
     def start_worker(self) -> None:
         """Start the worker and wait until it has run one job."""
         self._worker = self._start(self.queue.worker, stdout=self._output)
-        self._request(times=[0])
-        self._await_producer()
-        self._sent += 1
-        self._wait(lambda: self._rows() >= self._sent)
+        self._run_one_job()
 
     def kill_worker(self) -> None:
         if self._worker is not None:
@@ -136,11 +133,13 @@ class Installation:
         time.sleep(max(0, begin - time.time()))
         before = self._read()
         time.sleep(max(0, begin + seconds - time.time()))
-        after = self._read()
         self._await_producer()
+        after = self._read()
+        if not (waits := self._waits(before, after)):  # The worker stalled for the whole window, so extend it.
+            self._run_one_job()
+            after = self._read()
+            waits = self._waits(before, after)
         self._wait(lambda: self._rows() >= self._sent)
-        query = "SELECT waited FROM everyday_row WHERE at BETWEEN %s AND %s"
-        waits = [row[0] for row in self._database.execute(query, [before.at, after.at])]
         return _per_job(before, after, waits)
 
     def drain(self, backlog: int, seconds: float) -> float:
@@ -153,16 +152,26 @@ class Installation:
         self._database.execute("VACUUM ANALYZE")
         began = time.time()
         self._worker = self._start(self.queue.worker, stdout=self._output)
-        progress = f"SELECT count(*), max(at) - min(at) FROM everyday_row WHERE at > {began}"
+        progress = f"SELECT count(*), min(at), max(at) FROM everyday_row WHERE at > {began}"
 
         def finished() -> bool:
-            count, elapsed = self._database.execute(progress).fetchall()[0]
-            return bool(count >= backlog or (elapsed or 0) >= seconds)
+            count, first, _ = self._database.execute(progress).fetchall()[0]
+            return bool(count >= backlog or (count > 1 and time.time() - first >= seconds))
 
         self._wait(finished, pause=0.25)
-        count, elapsed = self._database.execute(progress).fetchall()[0]
+        count, first, last = self._database.execute(progress).fetchall()[0]
         self.kill_worker()
-        return float((count - 1) / elapsed)
+        return float((count - 1) / (last - first))
+
+    def _run_one_job(self) -> None:
+        self._request(times=[0])
+        self._await_producer()
+        self._sent += 1
+        self._wait(lambda: self._rows() >= self._sent)
+
+    def _waits(self, before: Reading, after: Reading) -> list[float]:
+        query = "SELECT waited FROM everyday_row WHERE at BETWEEN %s AND %s"
+        return [row[0] for row in self._database.execute(query, [before.at, after.at])]
 
     def _start(self, arguments: str, **streams: Any) -> subprocess.Popen[bytes]:
         environment = os.environ | {
@@ -210,7 +219,7 @@ class Installation:
         parents = {pid: process.parent for pid, process in machine.spent_by_all().items()}
         worker = machine.descendants(parents, [self._worker.pid])
         # The benchmark's own two sessions are not part of the queue's cost.
-        server = machine.descendants(parents, self._servers)
+        server = machine.descendants(parents, self.servers)
         server -= {self._admin.info.backend_pid, self._database.info.backend_pid}
         totals = time.time(), cpu.tree_seconds(worker), cpu.tree_seconds(server)
         threads = {}
@@ -223,8 +232,7 @@ class Installation:
 
 
 def _per_job(before: Reading, after: Reading, waits: list[float]) -> Trickle:
-    if not (jobs := len(waits)):
-        raise RuntimeError(f"No job ran during the {after.at - before.at:.1f} s of a measurement. Measure for longer.")
+    jobs = len(waits)
     worker = 1000 * (after.worker_seconds - before.worker_seconds) / jobs
     server = 1000 * (after.server_seconds - before.server_seconds) / jobs
     threads: dict[str, tuple[float, float]] = {}

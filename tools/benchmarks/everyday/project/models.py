@@ -9,7 +9,13 @@ class Row(models.Model):
     waited = models.FloatField()
     at = models.FloatField()
 
+    def __str__(self) -> str:
+        return f"Row {self.pk}"
+
 
 class Bare(models.Model):
     sent = models.FloatField()
     taken = models.BooleanField()
+
+    def __str__(self) -> str:
+        return f"Job {self.pk}"

@@ -33,7 +33,9 @@ def _publish_thread_names() -> None:
     def start_and_name(thread: threading.Thread) -> None:
         start(thread)
         try:
-            Path(f"/proc/self/task/{thread.native_id}/comm").write_text(thread.name.removeprefix("pgbus-")[:15])
+            Path(f"/proc/self/task/{thread.native_id}/comm").write_text(
+                thread.name.removeprefix("pgbus-").rpartition(":")[2][-15:]
+            )
         except OSError:  # The thread has already ended.
             return
 
