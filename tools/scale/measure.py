@@ -27,7 +27,7 @@ TIMES: Final = 3
 MOST_QUERIES: Final = 25  # apart from those in the steps of a job search
 MOST_STEPS: Final = 40  # of a job search; other pages may take none
 MOST_STEP_QUERIES: Final = 5
-FRAMES: Final = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")  # around queries; they ask nothing
+FRAMES: Final = ("BEGIN", "SET TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")  # transaction control
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -36,6 +36,7 @@ def questions(rows: Examples) -> dict[str, dict[str, dict[str, Any]]]:
         "pgbus_job": {"": {"id": rows.parked.pk}},
         "pgbus_dead_letters": {"": {}, "searched for nothing": {"text": "no such thing"}},
         "pgbus_errors": {"": {}, "of the last hour": {"since": "1h"}},
+        "pgbus_schedules": {"": {}},
         "pgbus_locks": {"": {}},
         "pgbus_concurrency": {"": {}, "of a key": {"key": rows.parked.key}},
         "pgbus_batches": {"": {}, "one": {"id": rows.batch.pk}},
