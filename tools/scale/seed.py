@@ -36,7 +36,15 @@ LIMIT = """
         'key', {key}, 'name', '', 'to', 1, 'duration', 900.0, 'on_conflict', 'block'))
 """
 # Seven exception classes on 29 lines make 203 error groups per task. Every message is different.
-EXCEPTIONS: Final = ("shop.rows.BrokenRow", "KeyError", "OSError", "TimeoutError", "TypeError", "LookupError", "EOFError")
+EXCEPTIONS: Final = (
+    "shop.rows.BrokenRow",
+    "KeyError",
+    "OSError",
+    "TimeoutError",
+    "TypeError",
+    "LookupError",
+    "EOFError",
+)
 TRACEBACK_FORMAT: Final = """\
 Traceback (most recent call last):
   File "/srv/venv/lib/python3.13/site-packages/django_pgbus/tasks/executor.py", line 210, in run
