@@ -14,15 +14,17 @@ from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker.ipc.reports import ClaimReport, Reports
 from django_pgbus.worker.loops.base import Loop
 
-COLLECT_SECONDS: Final = 0.02
+# The interval between reports of started jobs. It can be long, because the supervisor reads the running jobs from the
+# scoreboard. The reports cover a job that has ended without a stored outcome, and an incomplete scoreboard.
+COLLECT_SECONDS: Final = 0.5
 
 
 class Reporter(Loop):
     """
     Tells the supervisor which jobs were claimed, started and ended.
 
-    Claimed and ended jobs are reported at once. Started jobs are reported after a short delay, unless they have ended
-    by then.
+    Claimed and ended jobs are reported at once. Started jobs are reported within `COLLECT_SECONDS`, unless they have
+    ended by then.
     """
 
     part = "reporter"
@@ -31,7 +33,7 @@ class Reporter(Loop):
         super().__init__()
         self._reports = reports
         self._held = held
-        self._starts: list[Delivery] = []
+        self._has_new_starts = False
         self._collecting = False
 
     def claimed(self, deliveries: Iterable[Delivery]) -> None:
@@ -53,7 +55,7 @@ class Reporter(Loop):
         if delivery.level.suspect:
             self._send("started", [delivery.id])
             return
-        self._starts.append(delivery)
+        self._has_new_starts = True
         if not self._collecting:
             self._collecting = True
             self.wake()
@@ -85,16 +87,13 @@ class Reporter(Loop):
         self._send("leaving", code)
 
     def step(self) -> float:
-        """Tell the supervisor which jobs have started since the last call and are still running."""
-        starts, self._starts = self._starts, []
-        if ids := [d.id for d in starts if self._held.has(d)]:
-            self._send("started", ids)
-        if starts:
-            return COLLECT_SECONDS
-        if self._collecting:
+        """Tell the supervisor which jobs are running, if any has started since the last call."""
+        if not self._has_new_starts:
             self._collecting = False
-            return 0.0 if self._starts else COLLECT_SECONDS
-        return 3600.0
+            return 0.0 if self._has_new_starts else 3600.0  # A job that started just now has not woken this thread.
+        self._has_new_starts = False
+        self._send("started", [d.id for d in self._held.all() if d.started and not d.ended])
+        return COLLECT_SECONDS
 
     def _send(self, kind: str, content: Any) -> None:
         if self._reports is not None and (content or kind in {"state", "leaving"}):

@@ -5,7 +5,7 @@ The reports list the jobs that the process holds, so that the supervisor can req
 
     ("claimed", ClaimReport)          sent before any of the jobs starts
     ("ranges", {group: [lease, ...]}) a consumer group's stream leases, sent whenever it gets a new one
-    ("started", [id, ...])            sent within 50 ms of the start; for a suspect, before the start
+    ("started", [id, ...])            the running jobs, within 0.5 s of a start; for a suspect, before the start
     ("ended", [id, ...])              sent after the jobs' outcomes were stored, or the jobs were requeued
     ("timed_out", fields)             the `TimedOut` job whose hard timeout ends the process (exit code 65)
     ("handler_timed_out", True)       the hard timeout of a stream handler ends the process (exit code 65)
@@ -84,6 +84,7 @@ class ReportReader:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._buffer = bytearray()
+        self.bytes_read = 0
         self.ended = False  # the other end of the pipe is closed
         os.set_blocking(connection.fileno(), False)
 
@@ -127,5 +128,6 @@ class ReportReader:
         except BlockingIOError:
             return False
         self._buffer += chunk
+        self.bytes_read += len(chunk)
         self.ended = not chunk
         return bool(chunk)

@@ -30,6 +30,7 @@ from django_pgbus.worker.isolation import inheritance
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownStage
 from django_pgbus.worker.supervisor import process_group
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
+from django_pgbus.worker.supervisor.read_pacing import ReadPacing
 from django_pgbus.worker.supervisor.start_failures import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
@@ -67,6 +68,7 @@ class Child:
         self._echoes, echoes_of_child = _spawn.Pipe(duplex=False)
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
+        self.pacing = ReadPacing(plan.beat, self.began)
         self._scoreboard = Scoreboard.shared(_spawn, [group.threads for group in plan.queue_groups])
         self.vitals = Vitals(_spawn, sum(cells_for(group.threads) for group in plan.queue_groups))
         start_method = inheritance.chosen_start_method()
@@ -92,37 +94,36 @@ class Child:
             stacks_of_child.close()
             echoes_of_child.close()
 
-    def watched(self, *, reports: bool) -> list[int]:
-        """
-        Return the file descriptors to watch for the process's exit and stack dumps.
-
-        If `reports` is true, the pipe for its reports is included.
-        """
+    def watched(self, now: float) -> list[int]:
+        """Return the file descriptors to watch for the process's exit, its stack dumps and, outside a pause, its reports."""
         watched = [] if self.sentinel_fired else [self.process.sentinel]
         if not self._stacks.closed:
             watched.append(self._stacks.fileno())
-        if reports and not self.reader.ended:
+        if now >= self.pacing.paused_until and not self.reader.ended:
             watched.append(self.reader.fileno())
         return watched
 
-    def read_reports(self, ready: Container[int]) -> bool:
-        """Read from the process's file descriptors that are in `ready`. Return whether its report pipe was one of them."""
+    def read_reports(self, ready: Container[int]) -> None:
+        """
+        Read from the process's file descriptors that are in `ready`.
+
+        Reports are always read, also during a pause, so that the supervisor never acts on outdated ones.
+        """
         if self.process.sentinel in ready:
             # Stop watching multiprocessing's sentinel (the descriptor that signals an exit), because it stays readable
             # from now on. The process may have closed it and still be running.
             self.sentinel_fired = True
         if not self._stacks.closed and self._stacks.fileno() in ready:
             self._read_stacks()
-        if self.reader.fileno() not in ready:
-            return False
-        states = self.reported.states
+        states, bytes_read = self.reported.states, self.reader.bytes_read
         for message in self.reader.read():
             self.reported.enter(message)
         if self.reported.states != states:
             self.reported_at = time.monotonic()
             if self.reported.state.get("database") is not False:
                 self.heartbeat_at = self.reported_at
-        return True
+        has_jobs = bool(self.reported.done or len(self.reported) or self.reported.ranges)
+        self.pacing.on_read(self.reader.bytes_read - bytes_read, time.monotonic(), has_jobs=has_jobs)
 
     def ask(self, level: ShutdownStage) -> None:
         """Send the process the signal for a shutdown stage, unless that stage or a later one was already requested."""
@@ -149,6 +150,11 @@ class Child:
         """Return the jobs that the process has claimed and not yet finished or requeued."""
         self.reported.ran = self._scoreboard.running()
         return self.reported.held()
+
+    def running(self) -> list[int]:
+        """Return the ids of the jobs that have started, including those whose start is not reported yet."""
+        self.reported.ran = self._scoreboard.running()
+        return self.reported.running
 
     def probe(self) -> None:
         """

@@ -86,7 +86,7 @@ class ChildState:
     @property
     def running(self) -> list[int]:
         """Return the ids of the jobs that have started, oldest claim first."""
-        return [id for id in self._claims if id in self._started]
+        return [id for id in self._claims if id in self._started or id in (self.ran or ())]
 
     def __len__(self) -> int:
         return len(self._claims)

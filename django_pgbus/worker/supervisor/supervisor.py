@@ -29,7 +29,6 @@ from django_pgbus.worker.supervisor.watchdog import Watchdog
 from django_pgbus.worker.supervisor.zombies import inherits_orphans, reap_orphans
 
 MAX_WAIT_SECONDS: Final = 1.0
-READ_INTERVAL_SECONDS: Final = 0.02  # the pause that lets reports from worker processes accumulate into a batch
 SHUTDOWN_MARGIN_SECONDS: Final = 5.0  # added to the grace period, for cancelling jobs, requeueing them and exiting
 FINAL_REPAIR_SECONDS: Final = 10.0  # how long the exiting supervisor keeps trying to requeue unfinished jobs
 REPAIR_AFTER_KILL_SECONDS: Final = 1.0
@@ -173,21 +172,15 @@ class Supervisor:
 
     def _wait(self) -> None:
         """Wait for a report, a process exit, a signal or the next deadline, and read the reports that arrived."""
-        seconds = self._seconds_to_wait(time.monotonic())
-        if self._read_reports(self._ready(seconds, reports=True)):
-            # Pause so that further reports are read as one batch. Process exits and signals end the pause.
-            self._read_reports(self._ready(READ_INTERVAL_SECONDS, reports=False))
-
-    def _read_reports(self, ready: set[int]) -> bool:
-        reported = [child.read_reports(ready) for child in self._children()]
-        return any(reported)
-
-    def _ready(self, seconds: float, *, reports: bool) -> set[int]:
-        watched = [fd for child in self._children() for fd in child.watched(reports=reports)]
-        return {fd for fd in wait([self._shutdown.fileno(), *watched], seconds) if isinstance(fd, int)}
+        now = time.monotonic()
+        watched = [fd for child in self._children() for fd in child.watched(now)]
+        ready = wait([self._shutdown.fileno(), *watched], self._seconds_to_wait(now))
+        for child in self._children():
+            child.read_reports({fd for fd in ready if isinstance(fd, int)})
 
     def _seconds_to_wait(self, now: float) -> float:
         times = [now + MAX_WAIT_SECONDS, self._next_check_at]
+        times += [until for child in self._children() if (until := child.pacing.paused_until) > now]
         if self._deadline is not None and self._children():
             times.append(self._deadline)
         if self.level == ShutdownStage.RUN:

@@ -67,7 +67,7 @@ class Watchdog:
             worker=child.id,
             pid=child.pid,
             seconds=elapsed,
-            running=child.reported.running,
+            running=child.running(),
             stacks=child.stacks.decode(errors="replace"),
         )
         return None
