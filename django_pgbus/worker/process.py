@@ -93,6 +93,7 @@ class WorkerProcess:
         self._watch = TimeoutWatch(reports.vitals if reports else None)
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._on_settled, plan.beat)
+        self._completer.prompt = plan.burst
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._wake_deadline_loop)
         scoreboard = (reports and reports.scoreboard) or Scoreboard.private(
             [spec.threads for spec in plan.queue_groups]
@@ -238,6 +239,7 @@ class WorkerProcess:
         If jobs are still running after that, a supervised process exits at once and the supervisor requeues them.
         """
         self._state = "draining"
+        self._completer.prompt = True
         self._scheduler.drain()
         self._fetch_loop.drain()
         self._stream_loop.drain()

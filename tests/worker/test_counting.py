@@ -252,7 +252,6 @@ def settled(*deliveries):
         completer.put(Success(delivery=delivery, result="null", ran_for=0.1, ended=0.0))
     completer._counter.flush_requested = True
     while completer:
-        completer._collecting_since = 0.0
         completer.work()
 
 

@@ -89,7 +89,7 @@ def test_a_retry_knows_its_attempt():
 
 def test_snooze_costs_no_attempt():
     jobs.snoozes.enqueue(60)
-    run_burst()
+    assert run_burst() == 0
     delayed = Delayed.objects.get()
     assert (delayed.attempts, delayed.reason, delayed.delivery) == (0, "snoozed", 1)
 

@@ -1,4 +1,4 @@
-"""The thread that stores job outcomes. It collects them for a few milliseconds and writes them together."""
+"""The thread that stores job outcomes. It collects them briefly and writes them together."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution import final_failure, unstorable
-from django_pgbus.tasks.execution.executor import HandBack, Outcome, Superseded
+from django_pgbus.tasks.execution.executor import Committed, HandBack, Outcome, Superseded
 from django_pgbus.tasks.outcomes import EXPIRED, DeadLettered, Rescheduled, Success
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.connected import ConnectedLoop
@@ -22,6 +22,10 @@ from django_pgbus.worker.loops.counting import Counter
 from django_pgbus.worker.loops.progress import ProgressWriter
 
 COLLECT_SECONDS: Final = 0.003
+# While jobs keep ending, the outcomes that nothing waits for are collected for this long, so that they share a statement.
+# A crash during that time reruns their jobs, so it applies only to jobs that took less time than this to run.
+LONG_COLLECT_SECONDS: Final = 0.05
+QUIET_SECONDS: Final = 1.0  # after this long without a write, another outcome is not expected soon
 WRITE_AT_ONCE_OUTCOMES: Final = 100  # once this many job outcomes are waiting, store them without delay
 MAX_OUTCOMES_PER_WRITE: Final = 500
 # Stop claiming jobs when this many outcomes are waiting to be stored, because those jobs all run again if the process
@@ -49,7 +53,9 @@ class Completer(ConnectedLoop):
         self._held = held
         self._reporter = reporter
         self._on_settled = on_settled
-        self._collecting_since = 0.0
+        self._due = float("inf")  # monotonic time at which the most urgent queued outcome is to be written
+        self._written_at = float("-inf")
+        self.prompt = False  # Set this if the process is waiting to exit, to turn off `LONG_COLLECT_SECONDS`.
         self._tries = 0
         self._counter = Counter(beat)
         self._progress = ProgressWriter(held)
@@ -60,11 +66,13 @@ class Completer(ConnectedLoop):
     def put(self, outcome: Outcome) -> None:
         """Queue an outcome for writing. Thread-safe."""
         self._outcomes.append(outcome)
-        waiting = len(self._outcomes)
-        if waiting == 1:
-            self._collecting_since = time.monotonic()
+        now = time.monotonic()
+        is_busy = now < self._written_at + QUIET_SECONDS and not self.prompt
+        due = now + (LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
+        if due < self._due:
+            self._due = due
             self.wake()
-        elif waiting == WRITE_AT_ONCE_OUTCOMES:
+        elif len(self._outcomes) == WRITE_AT_ONCE_OUTCOMES:
             self.wake()
 
     def __len__(self) -> int:
@@ -83,14 +91,19 @@ class Completer(ConnectedLoop):
         return min(self._write_outcomes(), self._progress.write_if_due())
 
     def _write_outcomes(self) -> float:
-        waiting = len(self._outcomes)
-        if not waiting:
+        if not self._outcomes and self._due == float("inf"):
             return self._counter.write_if_due()
-        collect = self._collecting_since + COLLECT_SECONDS - time.monotonic()
-        if waiting < WRITE_AT_ONCE_OUTCOMES and collect > 0 and not self.stopping:
+        collect = max(self._due, self._written_at + COLLECT_SECONDS) - time.monotonic()
+        is_last = self.stopping or self._counter.flush_requested
+        if collect > 0 and len(self._outcomes) < WRITE_AT_ONCE_OUTCOMES and not is_last:
             return collect
+        self._due = float("inf")  # Reset before emptying the queue, so that a later put() wakes this thread.
+        if not self._outcomes:  # The last write included the outcome that set `_due`.
+            return self._counter.write_if_due()
         self._busy = True  # Set before emptying the queue, so that flush() does not mistake this for being idle.
-        batch = [self._outcomes.popleft() for _ in range(min(waiting, MAX_OUTCOMES_PER_WRITE))]
+        batch = [self._outcomes.popleft() for _ in range(min(len(self._outcomes), MAX_OUTCOMES_PER_WRITE))]
+        if len(batch) == MAX_OUTCOMES_PER_WRITE:
+            self._due = 0.0  # More outcomes may be left.
         try:
             self._settle(batch)
         except Exception as error:
@@ -98,13 +111,14 @@ class Completer(ConnectedLoop):
                 # Put the outcomes back to be stored later. Storing one twice is safe, because the write applies only
                 # while the job's row still belongs to the same claim (has the same delivery number).
                 self._outcomes.extendleft(reversed(batch))
+                self._due = 0.0
             else:
                 # Give up on these outcomes. The jobs' leases are no longer renewed, so they expire and the jobs run again.
                 self._held.drop(outcome.delivery for outcome in batch)
             raise
         finally:
             self._busy = False
-        self._collecting_since, self._tries = time.monotonic(), 0
+        self._written_at, self._tries = time.monotonic(), 0
         # At shutdown, write the remaining outcomes before the statistics, because flush() waits for only one write of the
         # statistics.
         if self._outcomes and self._counter.flush_requested:
@@ -156,7 +170,7 @@ class Completer(ConnectedLoop):
         deliveries = [outcome.delivery for outcome in batch]
         self._reporter.ended(self._held.drop(deliveries))
         self.done += len(batch)
-        self.failed += len(by_type[Rescheduled]) + len(by_type[DeadLettered])
+        self.failed += sum(one.reason == "retry" for one in by_type[Rescheduled]) + len(by_type[DeadLettered])
         self._on_settled()
 
     def _write(
@@ -273,3 +287,15 @@ class Completer(ConnectedLoop):
     def _report_superseded(self, delivery: Delivery) -> None:
         self.superseded += 1
         signals.task_superseded.send_robust(sender=type(self), delivery=delivery)
+
+
+def _can_wait(outcome: Outcome) -> bool:
+    """Return whether this is the success of a short job that no other job, batch or cancel request is waiting for."""
+    delivery = outcome.delivery
+    return (
+        type(outcome) in (Success, Committed)
+        and outcome.ran_for < LONG_COLLECT_SECONDS
+        and delivery.constraints is None
+        and delivery.batch is None
+        and not (delivery.discard or delivery.level.suspect)
+    )

@@ -1,0 +1,166 @@
+"""Which outcomes and reports are collected, and which are passed on at once."""
+
+from __future__ import annotations
+
+import multiprocessing
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Level
+from django_pgbus.tasks.execution.executor import Committed, HandBack
+from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.worker.ipc.reporter import Reporter
+from django_pgbus.worker.ipc.reports import ReportReader, Reports
+from django_pgbus.worker.loops import completer as module
+from django_pgbus.worker.supervisor import read_pacing
+from django_pgbus.worker.supervisor.child import Child
+from django_pgbus.worker.supervisor.child_state import ChildState
+from django_pgbus.worker.supervisor.read_pacing import ReadPacing
+from tests.insights.rows import a_delivery
+
+
+def job(**fields):
+    delivery = a_delivery()
+    for name, value in fields.items():
+        setattr(delivery, name, value)
+    return delivery
+
+
+def success(ran_for=0.001, **fields):
+    return Success(delivery=job(**fields), result="null", ran_for=ran_for, ended=0.0)
+
+
+class SteppedCompleter(module.Completer):
+    """A completer on a simulated clock. It records the size of each write instead of writing."""
+
+    def __init__(self):
+        super().__init__(HeldDeliveries(), mock.Mock(), lambda: None)
+        self.now, self.writes, self.wakes = 1000.0, [], 0
+
+    def wake(self):
+        self.wakes += 1
+
+    def _settle(self, batch):
+        self.writes.append(len(batch))
+
+    def after(self, seconds):
+        self.now += seconds
+        self._write_outcomes()
+        return self.writes
+
+
+@pytest.fixture
+def completer(monkeypatch):
+    """A completer that has just written an outcome."""
+    completer = SteppedCompleter()
+    monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: completer.now))
+    completer.put(success())
+    assert completer.after(0.004) == [1]
+    completer.writes, completer.wakes = [], 0
+    return completer
+
+
+def test_short_successes_share_a_write_and_a_wake_up(completer):
+    for outcome in (success(), Committed(delivery=job(), ran_for=0.001), success()):
+        completer.put(outcome)
+        assert completer.after(0.015) == []
+    assert completer.after(0.006) == [3]
+    assert completer.wakes == 1
+
+
+@pytest.mark.parametrize(
+    "outcome",
+    [
+        lambda: success(ran_for=0.2),
+        lambda: success(constraints="{}"),
+        lambda: success(batch=1),
+        lambda: success(discard=True),
+        lambda: success(level=Level("default", 0, suspect=True)),
+        lambda: Rescheduled(delivery=job(), delay=0.0, reason="retry", error=None, ran_for=0.0, ended=0.0),
+        lambda: DeadLettered(delivery=job(), reason="exhausted", error=None, ran_for=0.0, ended=0.0),
+        lambda: HandBack(delivery=job(), ran_for=0.0),
+    ],
+    ids=["long", "constrained", "batch", "cancelled", "suspect", "retry", "dead", "requeued"],
+)
+def test_an_urgent_outcome_ends_the_collection(completer, outcome):
+    completer.put(success())
+    completer.put(outcome())
+    assert completer.wakes == 2
+    assert completer.after(0.004) == [2]
+
+
+def test_the_first_outcome_after_a_quiet_period_is_written_promptly(completer):
+    completer.after(module.QUIET_SECONDS)
+    completer.put(success())
+    assert completer.after(0.004) == [1]
+
+
+def test_a_process_that_waits_to_exit_writes_promptly(completer):
+    completer.prompt = True
+    completer.put(success())
+    assert completer.after(0.004) == [1]
+
+
+def test_outcomes_beyond_one_write_are_not_forgotten(completer):
+    for _ in range(module.MAX_OUTCOMES_PER_WRITE + 1):
+        completer.put(success())
+    completer.after(0.0)
+    assert completer.after(0.004) == [module.MAX_OUTCOMES_PER_WRITE, 1]
+
+
+def test_an_outcome_that_arrives_during_a_write_is_written_next(completer):
+    completer.put(success())
+    with mock.patch.object(completer, "_settle", side_effect=lambda batch: completer.put(success())):
+        completer.after(0.051)
+    assert completer.after(0.051) == [1]
+
+
+def test_the_reporter_wakes_once_for_many_starts_and_reports_the_running_jobs():
+    sent, held = [], HeldDeliveries()
+    reporter = Reporter(SimpleNamespace(send=sent.append), held)
+    running, ended, buffered = job(id=1, started=True), job(id=2, started=True, ended=True), job(id=3)
+    held.add([running, ended, buffered])
+    with mock.patch.object(reporter, "wake") as wake:
+        reporter.started(running)
+        reporter.step()
+        reporter.started(ended)
+        assert wake.call_count == 1
+        reporter.step()
+        reporter.step()
+        reporter.started(running)
+        assert wake.call_count == 2
+    assert sent == [("started", [1])] * 2
+
+
+@pytest.mark.parametrize(
+    ("beat", "size", "has_jobs", "pause"),
+    [
+        (10.0, 1000, True, read_pacing.MAX_PAUSE_SECONDS),
+        (10.0, 10 * read_pacing.BYTES_PER_READ, True, 0.1),
+        (10.0, 1_000_000, True, read_pacing.MIN_PAUSE_SECONDS),
+        (1.0, 1000, True, 0.05),
+        (10.0, 1000, False, read_pacing.MIN_PAUSE_SECONDS),
+    ],
+    ids=["trickle", "steady", "drain", "short heartbeat", "starting"],
+)
+def test_the_supervisor_pauses_longer_the_fewer_reports_arrive(beat, size, has_jobs, pause):
+    pacing = ReadPacing(beat, 0.0)
+    pacing.on_read(size, 1.0, has_jobs=has_jobs)
+    pacing.on_read(0, 1.01, has_jobs=has_jobs)
+    assert pacing.paused_until == pytest.approx(1.0 + pause)
+
+
+def test_during_a_pause_reports_do_not_wake_the_supervisor_but_are_read_when_it_wakes():
+    reader, writer = multiprocessing.Pipe(duplex=False)
+    with reader, writer:
+        child = Child.__new__(Child)
+        child.reader, child.reported, child.pacing = ReportReader(reader), ChildState(), ReadPacing(10.0, 0.0)
+        child.process, child._stacks, child.sentinel_fired = mock.Mock(), mock.Mock(closed=True), True
+        child.pacing.paused_until = 2.0
+        assert (child.watched(1.0), child.watched(2.0)) == ([], [reader.fileno()])
+        Reporter(Reports(writer), HeldDeliveries()).claimed([job(id=7)])
+        child.read_reports(set())
+    assert [held.id for held in child.reported.held()] == [7]
