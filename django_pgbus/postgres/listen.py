@@ -29,6 +29,28 @@ SELF_TEST_SECONDS: Final = 2.0
 POOLER_TEST_ROUNDS: Final = 5
 
 
+class Calm(list[Any]):
+    """
+    A notification whose sender skips none after it, so the receiver need not keep polling.
+
+    Its payload ends with a space. Older workers match the exact length of the list and would ignore one with another
+    item, but their JSON parser skips the space. Older producers never send it, and may skip notifications.
+    """
+
+    __slots__ = ()
+
+
+def encode(notification: list[Any]) -> str:
+    """Return the payload of a notification."""
+    return json.dumps(notification) + (" " if isinstance(notification, Calm) else "")
+
+
+def decode(payload: str) -> Any:
+    """Return the notification in a payload. Raise ValueError if it is not JSON."""
+    notification = json.loads(payload)
+    return Calm(notification) if payload.endswith("] ") else notification
+
+
 class Listener:
     """A database session that listens on the pgbus channel. Other threads may only read `connected`."""
 
@@ -130,7 +152,7 @@ class Listener:
         messages = []
         for text in texts:
             try:
-                messages.append(json.loads(text))
+                messages.append(decode(text))
             except ValueError:
                 continue  # Not JSON, so another application sent it on this channel.
         return messages

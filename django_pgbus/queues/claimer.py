@@ -30,7 +30,7 @@ from django_pgbus.queues.message import Delivery, Level
 
 # A worker normally looks for jobs only above the last position that it claimed. It waits this long before it moves that
 # starting point forward, because a short transaction may still commit a job at a lower position without a NOTIFY
-# (producers rate-limit them).
+# (busy producers skip most of them).
 FLOOR_DELAY_SECONDS: Final = 0.050
 # A poll also searches the positions that claims no longer scan, to find missed jobs and expired leases. It reads at
 # most this many rows per queue and priority. The value must match the LIMIT in sql.POLL.
@@ -122,6 +122,14 @@ class Claimer:
         if floor := self.floors.get(level):
             floor.lower(position - 1)
             floor.base = min(floor.base, position - 1)
+
+    def has_claimed(self, level: Level, position: int) -> bool:
+        """Return True if a recent claim returned the job at this position. False means that this is not known."""
+        floor = self.floors.get(level)
+        for _, claimed in reversed(floor.claimed) if floor else ():
+            if claimed <= position:
+                return claimed == position
+        return False
 
     def claim(self, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
         """

@@ -3,12 +3,11 @@ Notify workers of new jobs, always after the commit.
 
 A NOTIFY inside the writing transaction would make such commits queue behind one cluster-wide lock. The notification is
 therefore sent from a robust `on_commit` hook on the pgbus database alias. If the hook fails, the caller's request still
-succeeds, and workers find the job with their next poll.
+succeeds, and workers find the job with their next poll. `coalescing.py` decides which commits need no notification.
 """
 
 from __future__ import annotations
 
-import json
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -19,12 +18,12 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.listen import Calm, encode
 from django_pgbus.queues import sql
+from django_pgbus.queues.coalescing import COALESCE_SECONDS as COALESCE_SECONDS
+from django_pgbus.queues.coalescing import Coalescer, Send
 from django_pgbus.queues.message import Level
 
-# A process sends at most one NOTIFY per queue and priority in this interval. A notified worker keeps polling for a
-# little longer than this, to find the jobs whose notification was suppressed.
-COALESCE_SECONDS: Final = 0.050  # seconds
 # A row in `pgbus_levels` tells workers that a queue and priority are in use. A process writes each such row at most
 # once in this interval.
 LEVEL_CACHE_SECONDS: Final = 60.0
@@ -36,6 +35,7 @@ class _RecentlySent:
     """The NOTIFYs and `pgbus_levels` writes that this process made recently. It only avoids repeats: clearing it is safe."""
 
     def __init__(self) -> None:
+        self.coalescer = Coalescer()
         self.lock = threading.Lock()
         self.notified_at: dict[tuple[str | int, ...], float] = {}
         self.registered_at: dict[Level, float] = {}
@@ -112,14 +112,23 @@ class _NotifyWorkersHook:
 def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
     now = time.monotonic()
     register_levels(levels)
-    notifications: list[list[Any]] = [
-        ["ready", *level, position]
-        for level, position in levels.items()
-        if position and (should_wake(level[:2], now) or not coalesced)
-    ]
+    notifications: list[list[Any]] = []
+    busy = []
+    for level, position in levels.items():
+        if not position:
+            continue
+        # A long transaction always notifies, because polling workers may have passed its position.
+        send = _sent.coalescer.decide(level, position, now) if coalesced else Send.CALM
+        if send is Send.CALM:
+            notifications.append(Calm(["ready", *level, position]))
+        elif send is Send.BUSY:
+            notifications.append(["ready", *level, position])
+            busy.append(level)
     notifications += [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
     if notify(notifications):
         register_levels(levels)
+    for level in busy:
+        _sent.coalescer.record_busy(level, now)
 
 
 def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) -> None:
@@ -178,9 +187,9 @@ def notify(notifications: list[list[Any]]) -> bool:
     if not notifications:
         return False
     if len(notifications) == 1:
-        rows = sql.NOTIFY_ONE.tuples(note=json.dumps(notifications[0]))
+        rows = sql.NOTIFY_ONE.tuples(note=encode(notifications[0]))
     else:
-        rows = sql.NOTIFY.tuples(notes=[json.dumps(notification) for notification in notifications])
+        rows = sql.NOTIFY.tuples(notes=[encode(notification) for notification in notifications])
     server = rows[0][-1]
     before, _sent.server = _sent.server, server
     if is_new := before not in {None, server}:
@@ -195,7 +204,7 @@ def wake_for(rows: Iterable[tuple[str, int, bool, int]]) -> None:
         level = Level(queue, priority, suspect)
         lowest[level] = min(position, lowest.get(level, position))
     register_levels(lowest)
-    if notify([["ready", *level, position] for level, position in lowest.items()]):
+    if notify([Calm(["ready", *level, position]) for level, position in lowest.items()]):
         register_levels(lowest)
 
 

@@ -278,7 +278,7 @@ def test_the_line_does_what_a_plain_model_does(monkeypatch):
     Machine.producers = [Session(), Session()]
     monkeypatch.setattr(line_module, "time", Machine.clock)
     monkeypatch.setattr(wake, "notify", Machine.said.extend)
-    monkeypatch.setattr(wake._RecentlySent, "should_wake", lambda *args: True)
+    monkeypatch.setattr(wake.Coalescer, "decide", lambda *args: wake.Send.CALM)
     try:
         run_state_machine_as_test(
             Machine,

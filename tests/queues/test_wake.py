@@ -11,8 +11,8 @@ from django.core.management import call_command
 from django.db import OperationalError, connection, transaction
 
 from django_pgbus.models import Level as LevelRow
-from django_pgbus.postgres.listen import CHANNEL
-from django_pgbus.queues import wake
+from django_pgbus.postgres.listen import CHANNEL, Calm
+from django_pgbus.queues import coalescing, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.line import COMMITTED, claim_one, expire_leases, give_up, hand_back, put, release, work
@@ -32,6 +32,7 @@ class Clock:
 def clock(monkeypatch):
     clock = Clock()
     monkeypatch.setattr(wake, "time", clock)
+    monkeypatch.setattr(wake, "_sent", wake._RecentlySent())  # Its times must come from this clock.
     return clock
 
 
@@ -61,8 +62,38 @@ def test_a_payload_need_not_fit_into_a_notification():
     assert len(heard.payload) < 200 < len(claim_one().payload)
 
 
-def test_sends_that_follow_closely_are_not_told_again(notes, clock):
-    """A woken worker looks on for 55 ms, and what was committed within 50 ms is among what it finds."""
+def become_busy(notes):
+    """Enqueue until the producer sends a busy notification, and keep only that one."""
+    for _ in range(coalescing.BURST_JOBS + 2):
+        put()
+        if not isinstance(notes[-1], Calm):
+            break
+    assert not isinstance(notes[-1], Calm)
+    del notes[:-1]
+
+
+def test_a_calm_producer_notifies_for_every_commit(notes, clock):
+    for pause in (0, 0.001, 0.015, 0, 0.030):
+        clock.now += pause
+        put()
+    assert [type(note) for note in notes] == [Calm] * 5
+
+
+def test_a_busy_notification_that_failed_does_not_silence_the_producer(notes, monkeypatch):
+    def lost(notifications):
+        raise OperationalError("gone")
+
+    monkeypatch.setattr(wake, "notify", lost)
+    for _ in range(coalescing.BURST_JOBS + 3):
+        put()
+    monkeypatch.setattr(wake, "notify", notes.extend)
+    put()
+    assert [type(note) for note in notes] == [list]
+
+
+def test_commits_that_closely_follow_a_busy_notification_send_none(notes, clock):
+    """The worker polls for 55 ms, and so finds what was committed within 50 ms."""
+    become_busy(notes)
     for pause in (0, 0.015, 0.030):
         clock.now += pause
         put()
@@ -85,13 +116,15 @@ def test_a_long_transaction_wakes_even_if_another_has_just_done_so(notes, clock)
         put()
         clock.now += 0.5
         with sessions() as other:
-            other.do(put)
+            other.do(become_busy, notes)
     assert len(notes) == 2
 
 
 def test_the_length_of_a_transaction_counts_from_its_first_enqueue(notes, clock):
     with transaction.atomic():
         clock.now += 10
+        with sessions() as other:
+            other.do(become_busy, notes)
         put()
     put()
     assert len(notes) == 1
@@ -186,6 +219,7 @@ def test_whatever_comes_back_into_the_line_is_told_of(way, notes):
     with sessions() as other:
         ((position,),) = other.sql("SELECT position FROM pgbus_messages")
     assert notes == [["ready", "default", 0, way == "lapse", position]]
+    assert isinstance(notes[0], Calm)
     assert LevelRow.objects.filter(suspect=way == "lapse").exists()
 
 

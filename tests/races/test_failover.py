@@ -16,7 +16,7 @@ from django_pgbus import signals
 from django_pgbus.concurrency import slots as slot_verbs
 from django_pgbus.idempotency import claims
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
-from django_pgbus.queues import heartbeat, queue, sql, wake
+from django_pgbus.queues import heartbeat, queue, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.outcomes import HeldMessage
@@ -226,8 +226,7 @@ def test_a_role_without_privileges_can_identify_the_server():
     ) == [(True, True)]
 
 
-def test_a_producer_announces_its_levels_to_a_new_server(monkeypatch):
-    monkeypatch.setattr(wake, "COALESCE_SECONDS", 0.0)
+def test_a_producer_announces_its_levels_to_a_new_server():
     put(queue="mail")
     execute("DELETE FROM pgbus_levels")
     put(queue="mail")

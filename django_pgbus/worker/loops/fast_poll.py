@@ -1,23 +1,78 @@
-"""The fast-poll window: a short period after a notification in which the worker keeps checking for new jobs."""
+"""
+Decide how often a worker claims after a notification.
+
+A calm notification gets one claim. A busy one opens the *fast-poll window*, a short period in which the worker keeps
+claiming, because the producer skips its next notifications. See `queues/coalescing.py`.
+"""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.coalescing import COALESCE_SECONDS
+from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
-# How long the worker keeps checking for jobs after a notification. Producers send at most one notification per queue and
-# priority every 50 ms, so checking a little longer than that finds the jobs whose notification was suppressed.
-FAST_POLL_SECONDS: Final = 0.055
+# How long the worker keeps checking for jobs after a busy notification: a little longer than the producer stays silent.
+FAST_POLL_SECONDS: Final = COALESCE_SECONDS + 0.005
 FAST_POLL_PAUSE_SECONDS: Final = 0.002
 # The pause after a claim that found jobs. A producer that enqueues in a loop has committed its next job by then.
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.0005
 # The longest pause between checks for new jobs while all queue groups are busy. Under steady traffic, notifications keep
 # the frequent checks going forever, and with shorter pauses most of them would find nothing.
 PAUSE_WHILE_BUSY_SECONDS: Final = 0.015
+# Workers learn which queues and priorities have jobs from the `pgbus_levels` table, but a notification can name one that
+# has no row there. Keep claiming from that queue and priority for this long. Producers write the row at least once a
+# minute.
+LEVEL_TTL_SECONDS: Final = 120.0
+
+
+class NotifiedJobs:
+    """The levels (queue and priority) that notifications have named, and the jobs that still need a claim."""
+
+    def __init__(self) -> None:
+        self.pending: dict[Level, int] = {}  # the position in each level's last calm notification, until the next claim
+        self._expires_at: dict[Level, float] = {}
+        self._recheck_at: dict[Level, float] = {}
+
+    def remember(self, level: Level) -> None:
+        """Record that a notification named this level."""
+        self._expires_at[level] = time.monotonic() + LEVEL_TTL_SECONDS
+
+    def recent_levels(self, now: float) -> list[Level]:
+        """Return the levels that were named within LEVEL_TTL_SECONDS."""
+        self._expires_at = {level: at for level, at in self._expires_at.items() if at > now}
+        return list(self._expires_at)
+
+    def wait_for(self, group: QueueGroup) -> bool:
+        """Return whether a notified job waits in a queue that `group` serves."""
+        return any(group.spec.serves(level.queue) for level in self.pending)
+
+    def end_claim(self, has_claimed: Callable[[Level, int], bool]) -> None:
+        """
+        Clear the pending jobs, and schedule one more claim for those that this process did not get.
+
+        Usually another worker has them. But a claim also skips a row that a transaction has locked for a moment.
+        """
+        for level, position in self.pending.items():
+            if not has_claimed(level, position):
+                self._recheck_at[level] = time.monotonic() + FAST_POLL_SECONDS
+        self.pending.clear()
+
+    @property
+    def next_recheck(self) -> float:
+        """Return the monotonic time of the next claim that `end_claim` scheduled, or infinity."""
+        return min(self._recheck_at.values()) if self._recheck_at else float("inf")
+
+    def take_due_recheck(self) -> bool:
+        """Return True, once, when a claim that `end_claim` scheduled is due."""
+        now = time.monotonic()
+        if now < self.next_recheck:
+            return False
+        self._recheck_at = {level: at for level, at in self._recheck_at.items() if at > now}
+        return True
 
 
 class FastPoll:
@@ -32,7 +87,7 @@ class FastPoll:
         self._busy_seconds = 0.0
 
     def open(self) -> None:
-        """Start or extend the period of fast polling, because a notification has arrived."""
+        """Start or extend the period of fast polling."""
         self._until = time.monotonic() + FAST_POLL_SECONDS
 
     @property

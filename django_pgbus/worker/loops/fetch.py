@@ -2,9 +2,7 @@
 The loop that claims jobs for this process, in one thread and on one connection.
 
 Each round reads the notifications, moves due jobs into their queues, polls if the poll interval has passed, and claims
-for every queue group with free capacity. After an empty claim the loop sleeps, unless a notification arrived just before.
-Producers suppress notifications that closely follow one another, so the loop then keeps claiming for a short time, the
-fast-poll window.
+for every queue group with free capacity. `fast_poll.py` decides how many claims follow a notification.
 
 A *level* is one queue at one priority. *Suspects*, the jobs that were running when their process crashed, have separate
 levels and are claimed one at a time.
@@ -20,6 +18,7 @@ from uuid import UUID
 
 from django_pgbus import signals
 from django_pgbus.idempotency import claims
+from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.queues import delayed, heartbeat, sweeps, wake
@@ -33,7 +32,7 @@ from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.cancellations import Cancellations
 from django_pgbus.worker.loops.connected import ConnectedLoop
 from django_pgbus.worker.loops.contended import ContendedJobs
-from django_pgbus.worker.loops.fast_poll import FastPoll
+from django_pgbus.worker.loops.fast_poll import FastPoll, NotifiedJobs
 from django_pgbus.worker.loops.paced import PacedJobs
 from django_pgbus.worker.loops.subscriptions import SubscriptionWriter
 from django_pgbus.worker.loops.suspect_gate import SuspectGate
@@ -43,10 +42,6 @@ MAX_JOBS_PER_CLAIM: Final = 200
 POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, poll the database again this soon
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 STALL_CHECK_SECONDS: Final = 0.005  # seconds between checks for claimed jobs that wait for a thread behind a long job
-# Workers learn which queues and priorities have jobs from the `pgbus_levels` table, but a notification can name one that
-# has no row there. Keep claiming from that queue and priority for this long. Producers write the row at least once a
-# minute.
-LEVEL_TTL_SECONDS: Final = 120.0
 
 
 class FetchLoop(ConnectedLoop):
@@ -82,8 +77,7 @@ class FetchLoop(ConnectedLoop):
         self._claimer = Claimer()
         self._levels: dict[Level, bool] = {}
         self._paused: set[str] = set()  # names of the paused queues, as of the last poll
-        # The queues and priorities named in recent notifications, and when to forget each.
-        self._notified_levels: dict[Level, float] = {}
+        self._notified = NotifiedJobs()
         self._notifications: deque[Any] = deque()
         self._next_poll = 0.0
         self._next_due = float("inf")
@@ -173,8 +167,7 @@ class FetchLoop(ConnectedLoop):
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
-                # First take back the jobs that wait for the start time that their rate limit gave them. Otherwise their
-                # timer could pass them to the thread pools after the pools are emptied below.
+                # Take back rate-limited jobs first, or their timer could refill the pools after they are emptied below.
                 self._to_requeue += self._paced.take()
                 self._next_requeue = 0.0
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
@@ -202,12 +195,15 @@ class FetchLoop(ConnectedLoop):
             self._poll_if_due()
         self._waits_for_completer = self._completer_is_behind()
         may_claim = self.may_claim and not self._waits_for_completer
-        if may_claim and (self._may_have_work or self._fast_poll.is_open) and self._claim():
+        if self._notified.take_due_recheck():
+            self._may_have_work = True
+        if may_claim and (self._may_have_work or self._fast_poll.is_open or self._notified.pending) and self._claim():
             return 0.0
         if self._poll_failed and self._poll_if_due():
             return 0.0
         now = time.monotonic()
-        wait = max(0.0, min(self._next_poll - now, self._next_due - now, self._paced.next_release - now, retry_in))
+        next_at = min(self._next_poll, self._next_due, self._paced.next_release, self._notified.next_recheck)
+        wait = max(0.0, min(next_at - now, retry_in))
         if self._fast_poll.is_open and may_claim:
             if not self._fast_poll.is_busy:
                 return max(0.0, min(self._fast_poll.pause, self._paced.next_release - now))
@@ -220,16 +216,8 @@ class FetchLoop(ConnectedLoop):
     def _read_notifications(self) -> None:
         while self._notifications:
             match self._notifications.popleft():
-                case ["ready", str(queue), int(priority), bool(suspect), int(position)]:
-                    level = Level(queue, priority, suspect)
-                    self._notified_levels[level] = time.monotonic() + LEVEL_TTL_SECONDS
-                    if level not in self._levels and self._serves(queue):
-                        self._set_levels({**self._levels, level: queue in self._paused})
-                    if level in self._levels:
-                        self._claimer.lower(level, position)
-                        self._suspects.waiting |= suspect
-                        self._fast_poll.open()
-                        self._may_have_work = True
+                case ["ready", str(queue), int(priority), bool(suspect), int(position)] as notification:
+                    self._on_ready(Level(queue, priority, suspect), position, calm=isinstance(notification, Calm))
                 case ["due", queue, float() | int() as seconds]:
                     if queue is None or self._serves(queue):
                         self._next_due = min(self._next_due, time.monotonic() + seconds)
@@ -239,12 +227,29 @@ class FetchLoop(ConnectedLoop):
                     self._claimer.rescan_soon()
                     self._next_poll = 0.0
 
+    def _on_ready(self, level: Level, position: int, *, calm: bool) -> None:
+        self._notified.remember(level)
+        if level not in self._levels and self._serves(level.queue):
+            self._set_levels({**self._levels, level: level.queue in self._paused})
+        if level not in self._levels or (calm and self._claimer.has_claimed(level, position)):
+            return
+        self._claimer.lower(level, position)
+        if calm and not level.suspect:
+            self._notified.pending[level] = position
+        else:
+            self._suspects.waiting |= level.suspect
+            self._fast_poll.open()
+            self._may_have_work = True
+
     def _claim(self) -> bool:
-        """Claim for each queue group. Return True if more jobs may be ready and there is capacity for them."""
+        """Claim for the queue groups. Return True if more jobs may be ready and there is capacity for them."""
+        notified = groups = [group for group in self._groups if self._notified.wait_for(group)]
+        if self._may_have_work or self._fast_poll.is_open or self._suspects.waiting:
+            groups = list(self._groups)
+            self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
         self._fast_poll.start_claim()
         full = suspects_wait = False
-        self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
-        for group in self._groups:
+        for group in groups:
             capacity = max(0, group.capacity() - self._reserved(group))
             if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
@@ -255,16 +260,19 @@ class FetchLoop(ConnectedLoop):
                 claimed, deliveries = self._take(group, group.suspects, 1)
                 if claimed:
                     suspects_wait = True  # More suspects (jobs that were running during a crash) may be queued.
-                # Run only one suspect (a job that was running during a crash) at a time. A suspect that is still waiting
-                # for a row lock counts too, because it will run later.
+                # Run only one suspect at a time. One that still waits for a row lock counts too, as it will run later.
                 if claimed and (suspect := deliveries[0] if deliveries else self._contended.newest_if_suspect()):
                     self._suspects.on_claimed(suspect)
                     capacity -= 1
             else:
                 suspects_wait |= bool(group.suspects)
-            if capacity > 0 and (levels := group.levels()):
-                limit = min(capacity, MAX_JOBS_PER_CLAIM)
-                full |= self._take(group, levels, limit)[0] == limit and group.capacity() > self._reserved(group)
+            limit = min(capacity, MAX_JOBS_PER_CLAIM)
+            claimed = self._take(group, levels, limit)[0] if limit > 0 and (levels := group.levels()) else 0
+            if claimed == limit:
+                full |= claimed > 0 and group.capacity() > self._reserved(group)
+                if group in notified:
+                    self._fast_poll.open()  # Notified jobs may be left, and not every gain in capacity is reported.
+        self._notified.end_claim(self._claimer.has_claimed)
         self._suspects.waiting &= suspects_wait
         self._may_have_work |= full or self._suspects.waiting
         return full
@@ -374,7 +382,8 @@ class FetchLoop(ConnectedLoop):
         now = time.monotonic()
         self._next_poll = now + self._plan.poll
         self._paused = polled.paused
-        levels_now = {**self._recently_notified(polled, now), **polled.levels}
+        notified = [level for level in self._notified.recent_levels(now) if level in self._levels]
+        levels_now = {level: level.queue in polled.paused for level in notified} | polled.levels
         if changed := levels_now != self._levels:
             self._set_levels(levels_now)
             self._next_poll = now
@@ -409,11 +418,6 @@ class FetchLoop(ConnectedLoop):
         self._reset()
         self._new_server = False
         signals.server_changed.send_robust(sender=type(self))
-
-    def _recently_notified(self, polled: PollResult, now: float) -> dict[Level, bool]:
-        """Return the queues and priorities from recent notifications. They may have no row in `pgbus_levels` right now."""
-        self._notified_levels = {level: until for level, until in self._notified_levels.items() if until > now}
-        return {level: level.queue in polled.paused for level in self._notified_levels if level in self._levels}
 
     def _nothing_in(self, polled: PollResult) -> bool:
         return not any(not self._levels.get(level, True) for level in polled.free) and not polled.expired_leases
