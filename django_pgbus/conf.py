@@ -99,6 +99,14 @@ class Settings:
     )
     THREADS: int = _setting(10, "Default number of job threads in each worker process.", kind="count", low=1)
     PROCESSES: int = _setting(1, "Default number of worker processes that `runworker` starts.", kind="count", low=1)
+    IDLE_CONNECTION_TIMEOUT: float = _setting(
+        3.0,
+        "How long an idle job thread keeps its PostgreSQL and cache connections for the next job, "
+        "if CONN_MAX_AGE is 0. 0 closes them as soon as the thread is idle.",
+        unit="s",
+        kind="duration",
+        low=0,
+    )
     SHUTDOWN_GRACE: float = _setting(
         30.0, "How long running jobs have to finish after SIGTERM.", unit="s", kind="duration", low=0
     )

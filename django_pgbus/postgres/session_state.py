@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import time
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, Final
@@ -62,6 +63,8 @@ class SessionState:
     has_tenants: bool = False
     search_path: str | None = None  # the most recent `SET search_path` statement
     search_path_changed: bool = False
+    settings: dict[str, Any] = field(default_factory=dict)  # the `DATABASES` entry that the session was opened with
+    taken_at: float = field(default_factory=time.monotonic)  # when a job opened the session or took it back into use
 
     def is_change(self, sql: str) -> bool:
         """Return whether a statement changes the session in a way that only a new session undoes."""
@@ -89,6 +92,12 @@ class SessionState:
 def state_of(session: Any) -> SessionState | None:
     """Return the state of a psycopg connection, or None if no job has used it through Django."""
     return getattr(session, "pgbus_state", None)
+
+
+def settings_of(connection: Any) -> dict[str, Any]:
+    """Return a copy of a Django connection's settings, to detect later changes to them."""
+    settings = connection.settings_dict
+    return {**settings, "OPTIONS": {**settings["OPTIONS"]}}
 
 
 def mark_changed(session: Any) -> None:

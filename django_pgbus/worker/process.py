@@ -17,6 +17,7 @@ from itertools import accumulate
 from typing import Any, Final
 
 from django_pgbus import signals
+from django_pgbus.conf import get_settings
 from django_pgbus.events import handlers, subscriptions
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
@@ -34,6 +35,7 @@ from django_pgbus.worker.ipc.parent_watch import watch_supervisor
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.reports import Reports
 from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
+from django_pgbus.worker.isolation import kept_sessions
 from django_pgbus.worker.loops.base import Loop
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
@@ -172,11 +174,12 @@ class WorkerProcess:
             self._dispatcher,
             self._deadlines,
         )
-        for loop in loops:
-            loop.outage = self._outage
-            self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
-            self._threads[loop].start()
-        code = self._wait_for_exit_reason()
+        with kept_sessions.keeping(get_settings().IDLE_CONNECTION_TIMEOUT):
+            for loop in loops:
+                loop.outage = self._outage
+                self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
+                self._threads[loop].start()
+            code = self._wait_for_exit_reason()
         return self._shut_down(code)
 
     def _report_consumer_groups(self) -> None:
@@ -197,6 +200,7 @@ class WorkerProcess:
         """Block until the process should exit, and return the exit code."""
         while True:
             level = self._shutdown.wait(BURST_CHECK_SECONDS if self._plan.burst else RECYCLE_CHECK_SECONDS)
+            kept_sessions.close_expired()
             if self._stuck is not None:
                 return HARD_TIMEOUT
             if level > ShutdownStage.RUN:

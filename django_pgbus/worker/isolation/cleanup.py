@@ -2,14 +2,14 @@
 Clean up after every job, so that the next job in the thread starts in the same state as a new request.
 
 A connection is closed if the job left a transaction open or changed its session. A pooled connection is returned to the
-pool after each job. With CONN_MAX_AGE = 0, connections are closed when the thread goes idle, not after every job.
+pool after each job. With CONN_MAX_AGE = 0, connections stay open between jobs. When the thread goes idle, `kept_sessions`
+takes over its clean PostgreSQL sessions, and the other connections are closed.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import select
 import threading
 from contextvars import Context
 from typing import Any, Final
@@ -21,7 +21,7 @@ from django.db.backends.signals import connection_created
 from django_pgbus.postgres.cleanup import abandon, is_left_open
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.tasks.execution.scope import register_job_thread, thread_state
-from django_pgbus.worker.isolation import helper_threads, interception
+from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions, liveness
 
 
 class _ThreadConnections(threading.local):
@@ -119,7 +119,7 @@ def reset_thread(*, idle: bool, in_use: bool = False) -> None:
             _thread_connections.find()
         elif in_use:
             _close_if_broken(connection)
-        elif connection.connection is not None:
+        elif connection.connection is not None and not (idle and kept_sessions.keep(connection)):
             _refresh(connection, idle=idle)
     if idle and helper_threads.drop_unpooled_connections():
         _thread_connections.find()
@@ -192,12 +192,8 @@ def _reset_session(connection: Any) -> bool:
 
 
 def _closed_by_server(connection: Any) -> bool:
-    """Return whether the server has closed the connection. An idle session's socket becomes readable when that happens."""
-    if connection.connection is None or connection.vendor != "postgresql":
-        return False
-    socket = select.poll()
-    socket.register(connection.connection.fileno(), select.POLLIN)
-    return bool(socket.poll(0))
+    session = connection.connection
+    return session is not None and connection.vendor == "postgresql" and liveness.is_closed(session)
 
 
 def _refresh(connection: Any, *, idle: bool) -> None:

@@ -24,10 +24,10 @@ from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres import cancelling
-from django_pgbus.postgres.session_state import SessionState, mark_changed, state_of
+from django_pgbus.postgres.session_state import SessionState, mark_changed, settings_of, state_of
 from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.scope import Scope, current, for_process, of_process, outside_job, thread_state
-from django_pgbus.worker.isolation import helper_threads
+from django_pgbus.worker.isolation import helper_threads, kept_sessions
 
 _installed: Final = threading.Event()
 _installing: Final = threading.Lock()
@@ -53,6 +53,7 @@ def install() -> None:
         _wrap(psycopg.Cursor, "stream", _execute)
         _wrap(psycopg.ServerCursor, "execute", _declare)
         connection_created.connect(_connected, dispatch_uid="pgbus.interception")
+        kept_sessions.install()
 
 
 def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
@@ -201,7 +202,9 @@ def _track(connection: Any) -> bool:
     """Start tracking changes to a connection's session. Return True if the session was not tracked before."""
     session = connection.connection
     if isinstance(session, psycopg.Connection) and state_of(session) is None:
-        vars(session)["pgbus_state"] = SessionState(has_tenants=hasattr(connection, "set_schema_to_public"))
+        vars(session)["pgbus_state"] = SessionState(
+            has_tenants=hasattr(connection, "set_schema_to_public"), settings=settings_of(connection)
+        )
         return True
     return False
 

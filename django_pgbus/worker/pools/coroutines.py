@@ -11,14 +11,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 from weakref import WeakSet
 
-from asgiref.sync import sync_to_async
+from asgiref.sync import SyncToAsync, sync_to_async
 
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import sync_calls
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
-from django_pgbus.worker.isolation import helper_threads, interception
+from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions
 from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, reset_thread
 
 CLEANUP_INTERVAL_SECONDS: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
@@ -57,6 +57,9 @@ class CoroutinePool:
         # Reusable `contextvars` contexts, each with its own cache clients. Each running job takes one, because jobs must
         # not share a cache client.
         self._contexts: deque[JobContext] = deque()
+        # The contexts whose cache connections are still open, oldest first, each with the time at which to close them.
+        self._open_contexts: deque[tuple[float, JobContext]] = deque()
+        self._cache_timer: asyncio.TimerHandle | None = None
         self._stopped = False
         self.pending = 0
         self._cleaned_at = 0.0
@@ -143,13 +146,31 @@ class CoroutinePool:
 
     def _begin(self, delivery: Delivery, prepared: Any, cell: int | None) -> None:
         assert self._loop is not None
-        try:
-            job_context = self._contexts.pop()
-        except IndexError:
-            job_context = JobContext()
+        job_context = self._take_context()
         self._scopes[delivery] = Scope()
         run = self._wrapped(delivery, prepared, cell, job_context)
         self._tasks[delivery] = self._loop.create_task(run, context=job_context.context.copy())
+
+    def _take_context(self) -> JobContext:
+        """Return the most recently used context that is free, or a new one."""
+        try:
+            return self._open_contexts.pop()[1]
+        except IndexError:
+            return self._contexts.pop() if self._contexts else JobContext()
+
+    def _give_back_context(self, job_context: JobContext) -> None:
+        seconds = kept_sessions.timeout()
+        self._open_contexts.append((time.monotonic() + seconds, job_context))
+        if seconds and self._cache_timer is None:
+            self._cache_timer = asyncio.get_running_loop().call_later(seconds, self._on_cache_timer)
+
+    def _on_cache_timer(self) -> None:
+        """Close expired cache connections in asgiref's thread, because closing may block. Repeat while any are open."""
+        self._cache_timer = None
+        if self._open_contexts:
+            self._cache_timer = asyncio.get_running_loop().call_later(CLEANUP_INTERVAL_SECONDS, self._on_cache_timer)
+            with contextlib.suppress(RuntimeError):  # The interpreter is exiting.
+                SyncToAsync.single_thread_executor.submit(self._close_caches)
 
     async def _wrapped(self, delivery: Delivery, prepared: Any, cell: int | None, job_context: JobContext) -> None:
         scope = self._scopes[delivery]
@@ -159,7 +180,7 @@ class CoroutinePool:
         finally:
             of_async_job.set(None)
             helper_threads.release(scope)
-            self._contexts.append(job_context)
+            self._give_back_context(job_context)
             self._tasks.pop(delivery, None)
             self._scopes.pop(delivery, None)
             if cell is not None:
@@ -185,8 +206,8 @@ class CoroutinePool:
             self._close_caches()
 
     def _close_caches(self) -> None:
-        with contextlib.suppress(IndexError):  # New jobs have taken the remaining contexts.
-            for _ in range(len(self._contexts)):
-                job_context = self._contexts.popleft()
+        with contextlib.suppress(IndexError):  # No context is left.
+            while self._open_contexts[0][0] <= time.monotonic():
+                _, job_context = self._open_contexts.popleft()
                 job_context.close_caches()
                 self._contexts.append(job_context)

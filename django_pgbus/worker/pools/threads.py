@@ -4,6 +4,9 @@ The thread pool for sync tasks. Threads are started on demand.
 Waking a thread costs more than running a short job, and threads that only run Python code compete for the GIL. Short jobs
 therefore wake a single thread, which works through the buffer. `wake_if_stalled()` wakes another one if no job has
 started since its last call.
+
+The thread that went idle last is woken first. It still has its connections, and the surplus threads stay idle long enough
+to lose theirs.
 """
 
 from __future__ import annotations
@@ -11,11 +14,12 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.reporting import report_error
-from django_pgbus.worker.isolation.cleanup import adopt_thread, reset_thread
+from django_pgbus.worker.isolation import kept_sessions
+from django_pgbus.worker.isolation.cleanup import JobContext, adopt_thread, reset_thread
 
 
 class ThreadPool:
@@ -47,10 +51,9 @@ class ThreadPool:
         self._on_idle = on_idle
         self._name = name
         self._buffer: deque[Delivery] = deque()
-        self._wake_ups: SimpleQueue[bool] = SimpleQueue()  # each item wakes one idle thread
         self._lock = threading.Lock()
         self._threads = 0
-        self._idle = 0
+        self._idle: list[SimpleQueue[None]] = []  # a stack with the wake-up queue of each idle thread
         self._taken_at_last_check = 0
         self._start_failed = False  # the last attempt to start a thread failed
 
@@ -59,7 +62,7 @@ class ThreadPool:
         self._buffer.extend(deliveries)
         try:
             with self._lock:
-                awake = self._threads - self._idle
+                awake = self.busy
                 to_wake = 1 - awake if short_jobs else len(self._buffer)
                 for _ in range(min(to_wake, self.size - awake)):
                     self._wake_one()
@@ -78,7 +81,7 @@ class ThreadPool:
             return False
         try:
             with self._lock:
-                if self._threads - self._idle < self.size:
+                if self.busy < self.size:
                     self._wake_one()
         except RuntimeError as error:
             self._report_start_failure(error)
@@ -101,13 +104,12 @@ class ThreadPool:
     @property
     def busy(self) -> int:
         """Return the number of threads that are not idle."""
-        return self._threads - self._idle
+        return self._threads - len(self._idle)
 
     def _wake_one(self) -> None:
         """Wake an idle thread or start a new one, and count it as busy. The caller must hold the lock."""
         if self._idle:
-            self._idle -= 1
-            self._wake_ups.put(True)
+            self._idle.pop().put(None)
         else:
             number = self._threads
             name = f"pgbus-{self._name}-{number}"
@@ -125,20 +127,20 @@ class ThreadPool:
         """Run buffered jobs in this thread. When the buffer is empty, clean up the connections and sleep until woken."""
         take, run, set_running = self._buffer.popleft, self._run, self._set_running
         job_context = adopt_thread()
+        wake_up: SimpleQueue[None] = SimpleQueue()
         while True:
             try:
                 delivery = take()
             except IndexError:
                 _clean_up(idle=True)
-                job_context.close_caches()
                 with self._lock:
                     if self._buffer:  # A job arrived during the cleanup.
                         continue
-                    self._idle += 1
-                    all_idle = self._idle == self._threads
+                    self._idle.append(wake_up)
+                    all_idle = not self.busy
                 if all_idle:
                     self._on_idle()
-                self._wake_ups.get()
+                _sleep(wake_up, job_context)
                 continue
             self.taken += 1
             _clean_up(idle=False)
@@ -148,6 +150,15 @@ class ThreadPool:
             except BaseException as error:  # The thread must survive, because the pool would not replace it.
                 report_error("thread of a pool", error)
             set_running(number, 0)
+
+
+def _sleep(wake_up: SimpleQueue[None], job_context: JobContext) -> None:
+    """Wait to be woken. Close the thread's cache connections if that takes longer than they may be kept."""
+    try:
+        wake_up.get(timeout=kept_sessions.timeout())
+    except Empty:
+        job_context.close_caches()
+        wake_up.get()
 
 
 def _clean_up(*, idle: bool) -> None:

@@ -1,0 +1,137 @@
+"""
+Keep the PostgreSQL sessions of idle threads for a short time, so that jobs that arrive one by one do not each connect.
+
+`keep()` detaches the session from its Django connection, which then looks closed. When a job next uses that connection,
+`connect()` checks the session and attaches it again, or opens a new one. The check is made at first use and not when the
+job starts, because a job may run for minutes before its first query.
+
+No thread can reach a detached session except through `_kept`. Whichever thread pops it from there owns it, so the main
+thread can close expired sessions without a lock and without waking their threads.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Callable, Iterator
+from functools import wraps
+from typing import Any, Final, NamedTuple
+
+from django.db.backends.base.base import BaseDatabaseWrapper
+
+from django_pgbus.postgres.session_state import settings_of, state_of
+from django_pgbus.worker.isolation import liveness
+
+# A session is pinged if its last use began longer ago than this. A server that vanishes in a failover does not close its
+# sockets, but a failover takes longer than this.
+PING_AFTER_SECONDS: Final = 0.5
+PING_TIMEOUT_SECONDS: Final = 1.0
+
+
+class _KeptSession(NamedTuple):
+    session: Any
+    until: float  # monotonic time
+
+
+_kept: Final[dict[Any, _KeptSession]] = {}  # by Django connection
+_timeouts: Final[list[float]] = []  # one for each running worker; tests can run several in one process
+
+
+def timeout() -> float:
+    """Return the seconds for which an idle thread keeps its connections, or 0 if no worker is taking jobs."""
+    return min(_timeouts, default=0.0)
+
+
+@contextlib.contextmanager
+def keeping(seconds: float) -> Iterator[None]:
+    """Keep sessions during the block, which must call `close_expired()` regularly. Close all of them when it ends."""
+    _timeouts.append(seconds)
+    try:
+        yield
+    finally:
+        _timeouts.remove(seconds)
+        for connection in _kept.copy():
+            _close(connection)
+
+
+def keep(connection: Any) -> bool:
+    """
+    Detach and keep the session of an idle thread's connection. Return False if Django's own rules apply to it instead.
+
+    The caller must have checked that the session is unchanged and outside a transaction.
+    """
+    session, seconds = connection.connection, timeout()
+    max_age = connection.settings_dict["CONN_MAX_AGE"]
+    if not seconds or max_age is None or connection.errors_occurred:
+        return False
+    # Without a state we cannot tell what jobs did to the session. A pooled session may be needed by another thread.
+    if (state := state_of(session)) is None or state.cursors or getattr(session, "_pool", None) is not None:
+        return False
+    now = time.monotonic()
+    until = connection.close_at if max_age else now + seconds
+    if until is None or until <= now:
+        return False
+    connection.connection = None
+    _kept[connection] = _KeptSession(session, until)
+    if not _timeouts:  # The worker has stopped meanwhile, and would not close this session.
+        _close(connection)
+    return True
+
+
+def close_expired() -> None:
+    """Close the sessions whose time is up. Any thread may call this."""
+    now = time.monotonic()
+    for connection, kept in _kept.copy().items():
+        if kept.until <= now:
+            _close(connection)
+
+
+def install() -> None:
+    """Make Django's `connect()` reuse a kept session, and its `close()` close one. Call this once per process."""
+    connect: Callable[[Any], None] = BaseDatabaseWrapper.connect
+    close: Callable[[Any], None] = BaseDatabaseWrapper.close
+
+    @wraps(connect)
+    def reuse_or_connect(connection: Any) -> None:
+        if not _reuse(connection):
+            connect(connection)
+
+    @wraps(close)
+    def close_kept_too(connection: Any) -> None:
+        _close(connection)
+        close(connection)
+
+    for name, method in (("connect", reuse_or_connect), ("close", close_kept_too)):
+        setattr(BaseDatabaseWrapper, name, method)
+    os.register_at_fork(after_in_child=_forget_in_child)
+
+
+def _reuse(connection: Any) -> bool:
+    """Attach the connection's kept session if it has one that still works. Return whether it did."""
+    if (kept := _kept.pop(connection, None)) is None:
+        return False
+    session, state, now = kept.session, kept.session.pgbus_state, time.monotonic()
+    needs_ping = connection.health_check_enabled or now - state.taken_at > PING_AFTER_SECONDS
+    if (
+        now >= kept.until
+        or state.settings != settings_of(connection)  # A job has pointed the alias at another database or role.
+        or liveness.is_closed(session)
+        or (needs_ping and not liveness.ping(session, PING_TIMEOUT_SECONDS))
+    ):
+        session.close()
+        return False
+    state.taken_at = now
+    connection.connection, connection.health_check_done = session, True
+    return True
+
+
+def _close(connection: Any) -> None:
+    if (kept := _kept.pop(connection, None)) is not None:
+        kept.session.close()
+
+
+def _forget_in_child() -> None:
+    """Keep a forked process from using its parent's sessions. psycopg does not close them from another process."""
+    _timeouts.clear()
+    _kept.clear()

@@ -1,0 +1,326 @@
+"""An idle thread keeps its clean sessions for the next job, and a kept session never fails that job."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sqlite3
+import threading
+import time
+from contextvars import copy_context
+from queue import SimpleQueue
+from types import SimpleNamespace
+
+import pytest
+from asgiref.sync import SyncToAsync, sync_to_async
+from django.core.cache import caches
+from django.core.cache.backends.locmem import LocMemCache
+from django.db import connection, connections, transaction
+from django.db.backends.postgresql.base import DatabaseWrapper
+
+from django_pgbus import task
+from django_pgbus.tasks.execution.scope import thread_state
+from django_pgbus.worker import process
+from django_pgbus.worker.isolation import kept_sessions, liveness
+from django_pgbus.worker.pools import coroutines
+from django_pgbus.worker.pools.coroutines import CoroutinePool
+from django_pgbus.worker.pools.threads import ThreadPool
+from tests.line import COMMITTED
+from tests.running import a_worker
+from tests.sessions import TIMEOUT_SECONDS, execute, until
+from tests.worker.proxy import Proxy
+
+pytestmark = [COMMITTED, pytest.mark.needs_session("the tests tell sessions apart by their backend pid")]
+
+LONG = 600
+DEFAULTS = {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False}
+
+
+@task(max_attempts=1)
+def placeholder():
+    """Give a worker a job whose body the test supplies."""
+    bodies.get_nowait()()
+
+
+bodies = SimpleQueue()
+
+
+def pid(alias="default"):
+    with connections[alias].cursor() as cursor:
+        cursor.execute("SELECT pg_backend_pid()")
+        return cursor.fetchone()[0]
+
+
+def is_open(backend):
+    return bool(execute(f"SELECT 1 FROM pg_stat_activity WHERE pid = {backend}"))
+
+
+def kill(backend):
+    execute(f"SELECT pg_terminate_backend({backend})")
+    until(lambda: not is_open(backend))
+
+
+@pytest.fixture(autouse=True)
+def configure(monkeypatch):
+    """Return a function that changes the database settings of the job threads."""
+
+    def change(**settings):
+        monkeypatch.setitem(connections.settings, "default", {**connections.settings["default"], **settings})
+
+    def forget_connection():
+        connections["default"].close()
+        del connections["default"]
+
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
+    change(**DEFAULTS, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
+    yield change
+    SyncToAsync.single_thread_executor.submit(forget_connection).result(TIMEOUT_SECONDS)
+    if pool := DatabaseWrapper._connection_pools.pop("default", None):
+        pool.close()
+
+
+class Job:
+    id = 1
+
+    def __init__(self, function):
+        self.function, self.value, self.error, self.ended = function, None, None, threading.Event()
+
+    def __call__(self):
+        try:
+            self.value = self.function()
+        except Exception as error:
+            self.error = error
+        self.ended.set()
+
+    def result(self):
+        assert self.ended.wait(TIMEOUT_SECONDS)
+        if self.error:
+            raise self.error
+        return self.value
+
+
+@pytest.fixture
+def threads():
+    return ThreadPool(3, lambda job: job(), "kept")
+
+
+@pytest.fixture
+def run_sync(threads):
+    def run(function):
+        threads.put([job := Job(function)])
+        until(lambda: job.ended.is_set() and not threads.busy)
+        return job.result()
+
+    return run
+
+
+@pytest.fixture
+def run_async():
+    pool = CoroutinePool(lambda job: sync_to_async(job)(), "kept")
+
+    def run(function):
+        cleaned_at = pool._cleaned_at
+        pool.put(job := Job(function), job)
+        until(lambda: pool._cleaned_at != cleaned_at and not asyncio.all_tasks(pool._loop))
+        SyncToAsync.single_thread_executor.submit(int).result(TIMEOUT_SECONDS)
+        return job.result()
+
+    yield run
+    pool.stop()
+    until(lambda: not pool._loop.is_running())
+    pool._loop.close()
+
+
+@pytest.fixture(params=["sync", "async"])
+def run(request):
+    """Return a function that runs a function as a job, and returns once the pool is idle again."""
+    with kept_sessions.keeping(LONG):
+        yield request.getfixturevalue(f"run_{request.param}")
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Stop the clock of `kept_sessions`, and let the test advance it."""
+    clock = SimpleNamespace(now=time.monotonic())
+    monkeypatch.setattr(kept_sessions, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    return clock
+
+
+@pytest.fixture
+def pings(monkeypatch):
+    sent, ping = [], liveness.ping
+    monkeypatch.setattr(liveness, "ping", lambda session, seconds: sent.append(session) or ping(session, LONG))
+    return sent
+
+
+def test_jobs_that_arrive_one_by_one_share_a_session_without_a_ping(run, clock, pings):
+    assert len({run(pid) for _ in range(4)}) == 1
+    assert pings == []
+
+
+def test_a_session_is_pinged_once_after_a_pause_and_only_by_a_job_that_uses_it(run, clock, pings):
+    first = run(pid)
+    clock.now += LONG / 2
+    run(int)
+    assert pings == []
+    assert [run(pid), run(pid)] == [first, first]
+    assert len(pings) == 1
+
+
+def test_health_checks_ping_for_every_job(configure, run, clock, pings):
+    configure(CONN_HEALTH_CHECKS=True)
+    assert len({run(pid) for _ in range(3)}) == 1
+    assert len(pings) == 2
+
+
+@pytest.mark.parametrize("max_age", [0, LONG])
+def test_a_session_expires_although_jobs_that_do_not_use_it_keep_arriving(configure, run, clock, max_age):
+    configure(CONN_MAX_AGE=max_age)
+    first = run(pid)
+    clock.now += LONG * 0.75
+    run(int)
+    kept_sessions.close_expired()
+    assert is_open(first)
+    clock.now += LONG * 0.75
+    kept_sessions.close_expired()
+    until(lambda: not is_open(first))
+
+
+def test_a_timeout_of_zero_closes_the_session_when_the_thread_is_idle(run):
+    with kept_sessions.keeping(0):
+        assert run(lambda: pid() and connection.connection).closed
+
+
+def test_a_session_that_the_server_closed_is_replaced(run, clock):
+    kill(first := run(pid))
+    assert run(transaction.atomic(pid)) != first
+
+
+def test_a_session_that_is_closed_before_the_first_query_of_a_running_job_is_replaced(run, clock):
+    first = run(pid)
+
+    def kill_and_query():
+        other = connection.copy()
+        with other.cursor() as cursor:
+            cursor.execute("SELECT pg_terminate_backend(%s, 30000)", [first])
+        other.close()
+        return pid()
+
+    assert run(kill_and_query) != first
+
+
+def test_a_session_whose_server_has_vanished_is_replaced(configure, run, clock, monkeypatch):
+    monkeypatch.setattr(kept_sessions, "PING_TIMEOUT_SECONDS", 0.01)
+    proxy = Proxy(connection.settings_dict["HOST"], int(connection.settings_dict["PORT"] or 5432))
+    try:
+        configure(HOST="127.0.0.1", PORT=proxy.port)
+        first = run(pid)
+        proxy.links[0].drops_requests = True
+        clock.now += LONG / 2
+        assert run(pid) != first
+    finally:
+        proxy.close()
+
+
+@pytest.mark.parametrize(
+    "sql", ["SET search_path TO acme", "CREATE TEMP TABLE scratch (n int)", "SELECT pg_advisory_lock(4712)", "BEGIN"]
+)
+def test_a_session_that_a_job_changed_after_reusing_it_is_not_kept(run, sql):
+    def change():
+        connection.cursor().execute(sql)
+        return connection.connection
+
+    run(pid)
+    assert run(change).closed
+
+
+def test_a_job_that_closes_its_connections_gets_a_new_session(run):
+    first = run(pid)
+    assert run(lambda: connections.close_all() or pid()) != first
+
+
+def test_a_session_that_was_opened_with_other_settings_is_not_reused(run):
+    def elsewhere():
+        usual = connection.settings_dict
+        connection.settings_dict = {**usual, "OPTIONS": {**usual["OPTIONS"], "application_name": "acme"}}
+        try:
+            return pid()
+        finally:
+            connection.settings_dict = usual
+
+    assert run(elsewhere) != run(pid)
+
+
+def test_a_pooled_connection_goes_back_to_the_pool_at_once(configure, run):
+    pytest.importorskip("psycopg_pool")
+    configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": {"min_size": 1, "max_size": 1}})
+    run(pid)
+    assert DatabaseWrapper._connection_pools["default"].get_stats()["pool_available"] == 1
+
+
+def test_another_kind_of_database_is_closed_when_the_thread_is_idle(configure, run, tmp_path):
+    configure(ENGINE="django.db.backends.sqlite3", NAME=str(tmp_path / "other.db"), OPTIONS={})
+    session = run(lambda: connection.ensure_connection() or connection.connection)
+    with pytest.raises(sqlite3.ProgrammingError, match="closed"):
+        session.in_transaction  # noqa: B018 - This raises once the connection is closed.
+
+
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning", "ignore::ResourceWarning")
+def test_a_forked_process_does_not_use_the_session_of_its_parent(run_sync):
+    def fork():
+        if not (child := os.fork()):
+            try:
+                os._exit(int(pid() == first))
+            finally:
+                os._exit(2)
+        return os.waitpid(child, 0)[1]
+
+    with kept_sessions.keeping(LONG):
+        first = run_sync(pid)
+        assert run_sync(fork) == 0
+        assert run_sync(pid) == first
+
+
+def test_the_thread_that_went_idle_last_runs_the_next_job(threads, run_sync):
+    together = threading.Barrier(3)
+    threads.put(jobs := [Job(lambda: together.wait(TIMEOUT_SECONDS)) for _ in range(3)])
+    assert {job.result() for job in jobs} == {0, 1, 2}
+    until(lambda: not threads.busy)
+    assert len({run_sync(threading.get_ident) for _ in range(4)}) == 1
+
+
+def test_cache_connections_are_kept_and_then_closed(run, monkeypatch):
+    closed = []
+    monkeypatch.setattr(LocMemCache, "close", lambda cache: closed.append(cache))
+    monkeypatch.setattr(coroutines, "CLEANUP_INTERVAL_SECONDS", 0.01)
+
+    def cache():
+        return (thread_state.context if thread_state.runs_jobs else copy_context()).run(caches.__getitem__, "default")
+
+    with kept_sessions.keeping(0.01):
+        first = run(cache)
+        until(lambda: first in closed)
+    second = run(cache)
+    closed.clear()
+    assert run(cache) is second
+    assert second not in closed
+
+
+def test_a_worker_closes_kept_sessions_when_they_expire_and_when_it_stops(settings, monkeypatch, clock):
+    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "IDLE_CONNECTION_TIMEOUT": LONG}
+    monkeypatch.setattr(process, "RECYCLE_CHECK_SECONDS", 0.01)
+
+    def run():
+        bodies.put(job := Job(lambda: pid() and connection.connection))
+        placeholder.enqueue()
+        until(lambda: job.ended.is_set() and not worker.process._groups[0].running)
+        return job.result()
+
+    with a_worker() as worker:
+        first = run()
+        assert run() is first
+        clock.now += LONG + 1
+        until(lambda: first.closed)
+        second = run()
+        assert not second.closed
+    assert second.closed
