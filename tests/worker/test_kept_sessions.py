@@ -23,6 +23,7 @@ from django_pgbus.tasks.execution.scope import thread_state
 from django_pgbus.worker import process
 from django_pgbus.worker.isolation import kept_sessions, liveness
 from django_pgbus.worker.pools import coroutines
+from django_pgbus.worker.pools import threads as thread_pools
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.threads import ThreadPool
 from tests.line import COMMITTED
@@ -287,6 +288,18 @@ def test_the_thread_that_went_idle_last_runs_the_next_job(threads, run_sync):
     assert {job.result() for job in jobs} == {0, 1, 2}
     until(lambda: not threads.busy)
     assert len({run_sync(threading.get_ident) for _ in range(4)}) == 1
+
+
+def test_a_thread_that_is_slow_to_wake_up_does_not_cause_more_threads_to_be_woken(threads, monkeypatch):
+    may_start, adopt = threading.Event(), thread_pools.adopt_thread
+    monkeypatch.setattr(thread_pools, "adopt_thread", lambda: may_start.wait(TIMEOUT_SECONDS) and adopt())
+    threads.put([first := Job(int)])
+    assert not threads.wake_if_stalled()
+    assert (threads.busy, threads.unassigned) == (1, 0)
+    threads.put([second := Job(int)])
+    assert threads.busy == 2
+    may_start.set()
+    assert (first.result(), second.result()) == (0, 0)
 
 
 def test_cache_connections_are_kept_and_then_closed(run, monkeypatch):

@@ -147,7 +147,7 @@ class QueueGroup:
 
     def wake_if_stalled(self) -> bool:
         """Wake one more thread if none of the waiting jobs has started. Return whether to call this again soon."""
-        return self.threads.wake_if_stalled() or bool(self.threads.buffered)
+        return self.threads.wake_if_stalled() or bool(self.threads.unassigned)
 
     def take_stale(self) -> list[Delivery]:
         """Remove and return the jobs that wait for a thread if none has started for a while, as slow jobs fill the pool."""

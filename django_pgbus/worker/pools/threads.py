@@ -54,6 +54,7 @@ class ThreadPool:
         self._lock = threading.Lock()
         self._threads = 0
         self._idle: list[SimpleQueue[None]] = []  # a stack with the wake-up queue of each idle thread
+        self._waking = 0  # threads that were woken and have not looked at the buffer yet
         self._taken_at_last_check = 0
         self._start_failed = False  # the last attempt to start a thread failed
 
@@ -63,7 +64,7 @@ class ThreadPool:
         try:
             with self._lock:
                 awake = self.busy
-                to_wake = 1 - awake if short_jobs else len(self._buffer)
+                to_wake = 1 - awake if short_jobs else self.unassigned
                 for _ in range(min(to_wake, self.size - awake)):
                     self._wake_one()
         except RuntimeError as error:
@@ -76,7 +77,7 @@ class ThreadPool:
 
     def wake_if_stalled(self) -> bool:
         """Wake one more thread if no job has left the buffer since the last call. Return whether the buffer is stalled."""
-        if not self._buffer or self.taken != self._taken_at_last_check:
+        if not self._buffer or self._waking or self.taken != self._taken_at_last_check:
             self._taken_at_last_check = self.taken
             return False
         try:
@@ -102,6 +103,12 @@ class ThreadPool:
         return len(self._buffer)
 
     @property
+    def unassigned(self) -> int:
+        """Return the number of buffered jobs for which no thread has been woken."""
+        # Read the buffer first. A thread that takes a job between the two reads then makes the result too high, not too low.
+        return max(0, len(self._buffer) - self._waking)
+
+    @property
     def busy(self) -> int:
         """Return the number of threads that are not idle."""
         return self._threads - len(self._idle)
@@ -116,6 +123,7 @@ class ThreadPool:
             threading.Thread(target=self._work, args=[number], name=name, daemon=True).start()
             self._threads += 1  # Counted after start(), which can fail.
             self._start_failed = False
+        self._waking += 1
 
     def _report_start_failure(self, error: RuntimeError) -> None:
         """Report once that a thread could not be started. `wake_if_stalled()` retries, and stalled jobs are requeued."""
@@ -128,6 +136,7 @@ class ThreadPool:
         take, run, set_running = self._buffer.popleft, self._run, self._set_running
         job_context = adopt_thread()
         wake_up: SimpleQueue[None] = SimpleQueue()
+        self._note_awake()
         while True:
             try:
                 delivery = take()
@@ -141,6 +150,7 @@ class ThreadPool:
                 if all_idle:
                     self._on_idle()
                 _sleep(wake_up, job_context)
+                self._note_awake()
                 continue
             self.taken += 1
             _clean_up(idle=False)
@@ -151,11 +161,15 @@ class ThreadPool:
                 report_error("thread of a pool", error)
             set_running(number, 0)
 
+    def _note_awake(self) -> None:
+        with self._lock:
+            self._waking -= 1
+
 
 def _sleep(wake_up: SimpleQueue[None], job_context: JobContext) -> None:
     """Wait to be woken. Close the thread's cache connections if that takes longer than they may be kept."""
     try:
-        wake_up.get(timeout=kept_sessions.timeout())
+        wake_up.get(timeout=min(kept_sessions.timeout(), threading.TIMEOUT_MAX))
     except Empty:
         job_context.close_caches()
         wake_up.get()
