@@ -53,6 +53,7 @@ def _confirmation_page(admin: PgbusAdmin, request: HttpRequest, contents: QueueC
             "The ready and delayed jobs of this queue, including retries, will be discarded and will never run. A batch "
             "counts a discarded member as failed. Running jobs, dead letters and jobs added from now on are not affected."
         ),
+        "warning_covers_later_jobs": True,
         "stands": gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.")
         % {name: formatting.count(getattr(contents, name)) for name in ("ready", "running", "delayed")},
         "aside": _parked_note(admin, request, contents),

@@ -30,7 +30,14 @@ class Count:
     more: bool = False
 
     def __str__(self) -> str:
-        return f"{self.number:,}{'+' if self.more else ''}"
+        return f"{self.shown:,}{'+' if self.more else ''}"
+
+    @property
+    def shown(self) -> int:
+        """Return the number to display. A large lower bound is rounded down, since a sum such as 10,001+ looks exact."""
+        if not self.more or self.number < 1_000:
+            return self.number
+        return self.number - self.number % int(10 ** (len(str(self.number)) - 1))
 
     def __bool__(self) -> bool:
         return self.number > 0 or self.more

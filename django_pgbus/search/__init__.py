@@ -5,6 +5,7 @@ Find jobs in every state. The admin, the command line and the MCP tools share th
     jobs.py         `find()`, `count()` and `matching_ids()`
     scan.py         read the job tables in bounded steps
     text.py         decide whether a job contains the search text
+    phrases.py      recognize `name=value` and copied JSON in the search text
     masking.py      mask the sensitive values in a job's payload
     keys.py         mask the sensitive values in a job's keys
     previews.py     one line of masked arguments per job

@@ -16,6 +16,7 @@ from uuid import UUID
 
 from django_pgbus.postgres.encoding import first_missing
 from django_pgbus.search.masking import Codes, arguments_of, masked_payload
+from django_pgbus.search.phrases import copied_value, pairs_in
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction.scrubbing import Scrubber
@@ -33,6 +34,10 @@ _FRAMES: Final = re.compile(
 )
 _UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UUID_WITHOUT_HYPHENS: Final = re.compile(r"[0-9a-fA-F]{32}")
+_ENDS_WITH_VALUE: Final = re.compile(r'(?:\w ?=|":) ?[^\s=]*\w$')
+# Inside a longer string, a name or value ends where its word or number does: "id=42" is not in "id=42.5" or "old_id=42".
+_NAME_START: Final = r"(?<!\w)"
+_VALUE_END: Final = r"(?![.@-]?\w)"
 
 
 class Matcher:
@@ -40,18 +45,45 @@ class Matcher:
 
     def __init__(self, text: str) -> None:
         forms = [text, str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else [text]
+        if value := copied_value(text):
+            forms = list(dict.fromkeys([*forms, value]))
+        pairs = pairs_in(text)
         self.id = parsed_id(text.removeprefix("#"))
-        self.pattern = "|".join("".join(map(_as_stored, form[:MAX_PRESELECTED_CHARACTERS])) for form in forms)
         self.codes = Codes()
-        self._search = re.compile("|".join("".join(map(_in_any_case, form)) for form in forms)).search
+        # Any one of the pairs is enough to preselect. The spacing inside a stored list or dict is unknown.
+        first = [
+            name if isinstance(value, (list, dict)) else f"{name}={_scalar(value)}"
+            for name, value in list(pairs.items())[:1]
+        ]
+        preselected = dict.fromkeys(form[:MAX_PRESELECTED_CHARACTERS] for form in (*forms, *first))
+        self.pattern = "|".join("".join(map(_as_stored, form)) for form in preselected)
+        self._pairs = {_folded(name, value) for name, value in pairs.items()}
+        start = _NAME_START if pairs and text[0] not in '"{' else ""
+        end = _VALUE_END if _ENDS_WITH_VALUE.search(text) or (pairs and text[-1].isalnum()) else ""
+        phrase = "|".join("".join(map(_in_any_case, form)) for form in forms)
+        self._search = re.compile(f"{start}(?:{phrase}){end}").search
         self._reads_event_id = len(text) >= MIN_EVENT_ID_PART
 
     def matches(self, job: Any) -> bool:
         """Return whether a row of `sql.CANDIDATES` contains the text."""
-        return job.id == self.id or any(map(self._search, self._texts(job)))
+        if job.id == self.id:
+            return True
+        missing = set(self._pairs)
+        for found in self._texts(job):
+            if isinstance(found, str):
+                if self._search(found):
+                    return True
+            elif not self._pairs:
+                if any(map(self._search, _spellings(*found))):
+                    return True
+            elif any(found[0].casefold() == name for name, _value in missing):
+                missing.discard(_folded(*found))
+                if not missing:
+                    return True
+        return False
 
-    def _texts(self, job: Any) -> Iterator[str]:
-        """Yield the searchable strings of a job, masked."""
+    def _texts(self, job: Any) -> Iterator[str | tuple[str, Any]]:
+        """Yield the searchable strings of a job and the (name, value) pairs of its arguments, masked."""
         code = self.codes.of(job.task, job.topic, job.event_id)
         yield from (job.task, job.topic or "")
         if job.event_id is not None and self._reads_event_id:
@@ -67,7 +99,7 @@ class Matcher:
             if code.kind == "handler":
                 headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
                 # The correlation and causation headers usually hold event ids.
-                yield from (one for one in _strings(headers) if self._reads_event_id or not _UUID.fullmatch(one))
+                yield from (one for one in _strings(headers) if self._reads_event_id or not _is_uuid(one))
         bound = constraints.readable(job.constraints)
         keys = {part.name or part.key for part in (bound.unique, bound.limit, bound.rate) if part}
         yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
@@ -85,20 +117,35 @@ def _attempts(errors: str | None) -> list[dict[str, Any]]:
     return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
 
 
-def _strings(pending: list[Any]) -> Iterator[str]:
-    """Yield the values and dict keys in decoded JSON, and `key=value` as a preview shows it."""
+def _is_uuid(found: object) -> bool:
+    return isinstance(found, str) and _UUID.fullmatch(found) is not None
+
+
+def _strings(pending: list[Any]) -> Iterator[str | tuple[str, Any]]:
+    """Yield the values in decoded JSON as strings, and the items of its dicts."""
     while pending:
         match value := pending.pop():
             case list():
                 pending += value
             case dict():
                 pending += value.values()
-                for key, inner in value.items():
-                    yield key if inner is MASK or isinstance(inner, (list, dict)) else f"{key}={_scalar(inner)}"
-                    if isinstance(inner, str) and inner is not MASK:
-                        yield f'{key}="{inner}"'
+                yield from value.items()
             case _ if value is not MASK:
                 yield _scalar(value)
+
+
+def _spellings(name: str, value: Any) -> Iterator[str]:
+    """Yield an item as a preview shows it, for texts such as `order_id=` that are not a complete pair."""
+    yield name if value is MASK or isinstance(value, (list, dict)) else f"{name}={_scalar(value)}"
+    if isinstance(value, str) and value is not MASK:
+        yield f'{name}="{value}"'
+
+
+def _folded(name: str, value: Any) -> tuple[str, str]:
+    try:
+        return name.casefold(), _scalar(value).casefold()
+    except RecursionError:
+        return name.casefold(), ""
 
 
 def _scalar(value: Any) -> str:

@@ -6,8 +6,9 @@ import re
 from html import unescape
 
 from django import template
-from django.utils.html import escape
+from django.utils.html import escape, format_html
 from django.utils.safestring import SafeString
+from django.utils.translation import gettext
 
 register = template.Library()
 
@@ -17,6 +18,7 @@ HEADING = re.compile(r"<th\b[^>]*>(.*?)</th>", re.DOTALL)
 ROW = re.compile(r"<tr\b.*?</tr>", re.DOTALL)
 CELL = re.compile(r"<(t[dh])\b([^>]*)>")
 COLSPAN = re.compile(r'\bcolspan="(\d+)"')
+SELECT_ALL = re.compile(r'<input\b[^>]*\bid="action-toggle"[^>]*>')
 NOT_A_LABEL = re.compile(r'<span class="sortpriority".*?</span>|<[^>]*>', re.DOTALL)
 
 
@@ -37,6 +39,9 @@ def _label_table(table: re.Match[str]) -> str:
     if "data-stacked" in start:
         return table[0]
     labels = [" ".join(unescape(NOT_A_LABEL.sub("", heading)).split()) for heading in HEADING.findall(head)]
+    # Without a column below it, the checkbox that selects all rows needs a visible label.
+    select_all = format_html('<label for="action-toggle" class="pgbus-select-all">{}</label>', gettext("Select all"))
+    head = SELECT_ALL.sub(lambda checkbox: f"{select_all}{checkbox[0]}", head)
     return f"{start} data-stacked{head}{ROW.sub(lambda row: _label_row(row[0], labels), body)}"
 
 

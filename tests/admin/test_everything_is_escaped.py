@@ -92,6 +92,8 @@ class EvilExamples(Examples):
             }
             for name, found in super().of_pages().items()
         }
+        for name in ("retry", "discard"):  # Here, `group` is the id of an error group and not a stored name.
+            asked[f"pgbus_error_{name}"] = {"": self.error_group}
         for name in ("semaphore", "streamlog", "subscription"):
             asked[f"pgbus_{name}_changelist"]["searched for markup"] = {"q": EVIL}
         return asked

@@ -52,7 +52,7 @@ def test_a_key_and_a_queue_narrow_the_list(admin_client: Client) -> None:
     assert found(admin_client, MODEL, queue="mail") == [key]
     assert found(admin_client, MODEL, key="no such") == []
     names = [spec.title for spec in listed(admin_client, MODEL, key="a").filter_specs]
-    assert [str(name) for name in names] == ["waits for", "key", "queue"]
+    assert [str(name) for name in names] == ["reason for waiting", "key", "queue"]
 
 
 def test_nonsense_is_no_error(admin_client: Client) -> None:

@@ -13,6 +13,7 @@ from urllib.parse import urljoin
 import pytest
 
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from tests.admin import rows
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, scrolling_tables
 from tests.browser.incident import TOKEN, Incident
@@ -101,13 +102,28 @@ def test_find_out_why_an_order_is_stuck(operator: Operator, incident: Incident) 
 
 def test_retry_one_tasks_failures_of_the_last_hour(operator: Operator, incident: Incident) -> None:
     page = operator.page
+    # The task has failed in the last hour for two more causes: one job is dead, and one is waiting for a retry.
+    failure = {"task": incident.recent[0].task, "queue": "mail", "payload": rows.payload(invoice="INV-X")}
+    errors = [rows.error(exception="builtins.OSError", failed_at=rows.now().isoformat())]
+    others = [rows.a_dead_letter(**failure, errors=errors), rows.a_delayed(**failure, reason="retry", errors=errors)]
+    page.reload()
+    assert page.url.endswith(states.overview())
     operator.click(page.locator(".pgbus-warnings a[href*='since=1h']"))
     operator.click(page.get_by_role("link", name=incident.recent[0].task, exact=True).first)
-    operator.click(page.locator("tbody a.button[href*='/retry/']"))
+    assert page.locator(".pgbus-errors tbody tr").count() == 3
+    operator.click(page.locator(".pgbus-retry-all"))
     assert Message.objects.filter(queue="mail").count() == 0
     operator.confirm()
-    assert ids(Message.objects.filter(queue="mail")) == ids(incident.recent)
+    assert ids(Message.objects.filter(queue="mail")) == ids([*incident.recent, *others])
     assert ids(DeadLetter.objects.all()) == ids([*incident.earlier, incident.other_error, *incident.reminders])
+
+
+def test_the_checkbox_that_selects_all_has_a_label_on_a_phone(incident: Incident, opened: Any, page: Any) -> None:
+    page.set_viewport_size(NARROW)
+    for model in ("message", "deadletter"):
+        opened(states.listed(model)(None))
+        page.locator("label[for=action-toggle]").click()
+        assert page.locator(".action-select:checked").count() == page.locator(".action-select").count() > 0
 
 
 def test_redrive_the_jobs_that_match_a_filter(operator: Operator, incident: Incident) -> None:

@@ -308,3 +308,34 @@ def test_a_search_stops_after_its_steps_and_can_be_continued():
     assert count(JobFilter(task=NOOP), seconds=60, steps=3) == Count(6, more=True)
     with pytest.raises(ValueError, match="steps"):
         find(JobFilter(), steps=0)
+
+
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize(
+    "searched", ["order_id=42", "ORDER_ID = 42", '"order_id": 42', '"order_id": 42,', '{"order_id":42}']
+)
+def test_a_name_with_a_value_matches_the_whole_value(searched):
+    wanted = [job(order_id=42), job({"order": {"order_id": "42"}})]
+    for value in (420, 4200, 42.5, -42, "42 b", "42-1", [42]):
+        job(order_id=value)
+    job(old_order_id=42), job("order_id=420"), job("order_id=42.5"), job('{"order_id":420}')
+    assert ids(text=searched) == [one.pk for one in reversed(wanted)]
+
+
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize(
+    "searched",
+    ['"user": "Ann \\"A\\" Lee",', '"Ann \\"A\\" Lee",', "4711,", '"n": 1,   "tags": [ "a", "b" ]', '"ok": true'],
+)
+def test_text_copied_from_a_jobs_page_matches(searched):
+    wanted = job(4711, user='Ann "A" Lee', n=1, tags=["a", "b"], ok=True)
+    job(user="Ann", n=1, tags=["a"], ok=False), job("other")
+    assert ids(text=searched) == [wanted.pk]
+
+
+def test_a_name_with_a_value_is_found_in_messages_too():
+    wanted = rows.a_dead_letter(task=NOOP, errors=[rows.error(traceback="KeyError: no order_id=42.")])
+    rows.a_dead_letter(task=NOOP, errors=[rows.error(traceback="KeyError: no order_id=421.")])
+    assert ids(text="order_id=42") == ids(text="no order_id=42") == [wanted.pk]
+    for odd in ('"a": "\\ud800"', '"\\u0000"', '""', "{}", '"a": ' + "[" * 990):
+        assert ids(text=odd) == []

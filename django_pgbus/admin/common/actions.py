@@ -30,6 +30,7 @@ from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.criteria import criteria
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress, count_selection, log_bulk_action
 from django_pgbus.conf import database
@@ -37,6 +38,7 @@ from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import MAX_COUNT
+from django_pgbus.search import argument_previews
 
 JOBS_PER_TRANSACTION: Final = 1_000  # The number of jobs that an action changes in one transaction.
 MAX_LISTED_JOBS: Final = 20  # The number of jobs that a confirmation page lists by name.
@@ -247,12 +249,16 @@ class JobActionAdmin(PgbusAdmin):
         holds the hidden form fields, and `back` is the URL to return to on cancelling.
         """
         self.attach_display_data(rows)
+        previews = argument_previews(rows)
+        for row in rows:
+            row.preview = previews.get(row.pk, "")
         context = {
             "title": action.question(number),
             "crumb": action.label,
             "warning": action.warning,
             "button": action.button(number),
             "destroys": action.destroys,
+            "criteria": criteria(request.GET) if hidden else [],
             "rows": rows,
             "not_listed": formatting.number(number - len(rows)) if number > len(rows) else "",
             "part": formatting.number(MAX_COUNT) if number > MAX_COUNT else "",

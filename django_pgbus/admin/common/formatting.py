@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import datetime
 from typing import Final
 
@@ -10,6 +11,7 @@ from django.utils.timezone import is_aware, localtime
 from django.utils.translation import gettext, pgettext_lazy
 
 from django_pgbus.queues.stats import Count
+from django_pgbus.reprs import escaped
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 # The name of the Django date format used in tables. Translators choose it, because SHORT_DATE_FORMAT suits German
@@ -17,6 +19,7 @@ MINUTE, HOUR, DAY = 60, 3600, 86400
 TABLE_DATE_FORMAT: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
 EMPTY_VALUE: Final = "–"  # noqa: RUF001  (a dash, not a minus)
 MIN_SHOWN_FRACTION: Final = 0.0005
+LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that tracebacks and JSON need.
 
 
 def number(value: int) -> str:
@@ -26,7 +29,7 @@ def number(value: int) -> str:
 
 def count(value: Count) -> str:
     """Format a count. A count that was cut off at its limit ends in "+"."""
-    return f"{number(value.number)}{'+' if value.more else ''}"
+    return f"{number(value.shown)}{'+' if value.more else ''}"
 
 
 def decimal(value: float) -> str:
@@ -113,7 +116,7 @@ def _non_breaking(text: str) -> str:
 
 
 def shortened(text: str, most: int) -> str:
-    """Truncate a string to `most` characters for a table cell, and make it encodable as UTF-8."""
+    """Truncate a string to `most` characters for a table cell, and escape its control characters."""
     return printable(text if len(text) <= most else f"{text[:most]}…")
 
 
@@ -123,8 +126,8 @@ def between(start: datetime | None, end: datetime | None) -> str:
 
 
 def printable(text: str, most: int | None = None) -> str:
-    """Escape characters that UTF-8 cannot encode. A string longer than `most` is truncated with a notice."""
+    """Escape control characters, except line breaks and tabs. A string longer than `most` is truncated with a notice."""
     if most is not None and len(text) > most:
         left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}
         text = f"{text[:most]}\n{left_out}"
-    return text.encode("utf-8", "backslashreplace").decode("utf-8")
+    return "".join(part if index % 2 else escaped(part) for index, part in enumerate(LAYOUT.split(text)))

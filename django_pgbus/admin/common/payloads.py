@@ -18,7 +18,7 @@ from django.utils.dateparse import parse_datetime
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.timezone import is_aware, localtime, make_aware
-from django.utils.translation import gettext
+from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common.formatting import age, number, period, printable
 from django_pgbus.exceptions import InvalidPayload
@@ -77,9 +77,12 @@ def limited_to(stored: str | None) -> SafeString | str:
     """Describe the job's concurrency limit as HTML, or return "" if it has none."""
     if (limit := _constraints(stored).limit) is None:
         return ""
-    description = gettext(
+    description = ngettext(
+        "at most %(number)s job with this key runs at once; a running job is presumed dead after %(age)s "
+        "without a heartbeat",
         "at most %(number)s jobs with this key run at once; a running job is presumed dead after %(age)s "
-        "without a heartbeat"
+        "without a heartbeat",
+        limit.to,
     )
     return _key_html(limit.name or limit.key, description % {"number": number(limit.to), "age": age(limit.duration)})
 
@@ -168,7 +171,7 @@ def _attempt(entry: dict[str, Any], scrub: Callable[[str], str]) -> FailedAttemp
         number=nth if isinstance(nth, int) else None,
         exception=printable(str(entry.get("exception") or "")),
         traceback=printable(scrub(str(entry.get("traceback") or "")), MAX_CHARACTERS),
-        worker=str(entry.get("worker") or ""),
+        worker=printable(str(entry.get("worker") or "")),
         started_at=_parse_timestamp(entry.get("started_at")),
         failed_at=_parse_timestamp(entry.get("failed_at")),
     )

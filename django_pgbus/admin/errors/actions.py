@@ -1,5 +1,5 @@
 """
-Retry or discard all jobs of an error group.
+Redrive, run or discard all jobs of an error group, or redrive and run all failed jobs of a task.
 
 These are the actions of the dead letter and delayed job lists, with their permissions and log entries. They cover the
 jobs that had failed when the confirmation page was rendered. A group that is too large for one request continues on
@@ -9,7 +9,7 @@ the progress page.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final, cast
@@ -21,42 +21,42 @@ from django.core.exceptions import BadRequest, PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.urls import URLPattern, path
-from django.utils.translation import gettext, ngettext
-from django.utils.translation import gettext_lazy as _
+from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import SEEN_AT_FIELD, JobAction, JobActionAdmin, count_changed
+from django_pgbus.admin.common.actions import (
+    MAX_LISTED_JOBS,
+    SEEN_AT_FIELD,
+    JobAction,
+    JobActionAdmin,
+    OutcomeCounts,
+    count_changed,
+)
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.criteria import criteria
 from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
-from django_pgbus.admin.errors.params import aware, chosen_filters, job_filter
+from django_pgbus.admin.errors.params import aware, chosen_filters, job_filter, unsupported_filters
 from django_pgbus.admin.jobs import actions as job_actions
 from django_pgbus.admin.jobs import dead_letters
+from django_pgbus.admin.jobs.matching import MATCHING_LABELS
+from django_pgbus.admin.jobs.selection import selected_jobs
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.search import JobFilter, errors
 from django_pgbus.search.errors import GroupState
+from django_pgbus.tasks import stats as job_stats
 
 COUNT_SECONDS: Final = 0.7  # How long the confirmation page counts the group's jobs.
 PART_SECONDS: Final = 2.0  # How long one request looks for jobs to change.
 PART_JOBS: Final = 4_000  # A request stops looking for more jobs once it has this many.
 
 MODELS: Final[dict[GroupState, type[Model]]] = {"dead": DeadLetter, "retrying": Delayed}
-LABELS: Final[dict[str, Text]] = {"retry": _("Retry"), "discard": _("Discard")}
+NAMES: Final = ("retry", "discard")  # in URLs
 ACTIONS: Final[dict[tuple[GroupState, str], JobAction]] = {
-    ("dead", "retry"): replace(
-        dead_letters.REDRIVE,
-        question=lambda n: (
-            ngettext("Retry %(number)s dead letter?", "Retry %(number)s dead letters?", n)
-            % {"number": formatting.number(n)}
-        ),
-        button=lambda n: (
-            ngettext("Retry %(number)s dead letter", "Retry %(number)s dead letters", n)
-            % {"number": formatting.number(n)}
-        ),
-    ),
+    ("dead", "retry"): dead_letters.REDRIVE,
     ("dead", "discard"): dead_letters.DISCARD,
     ("retrying", "retry"): job_actions.RUN_NOW,
     ("retrying", "discard"): job_actions.DISCARD,
@@ -77,11 +77,10 @@ class GroupProgress(ActionProgress):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupRequest:
-    """One request for an action. `filter` selects the group's jobs that had failed at the time `seen`."""
+    """One request for an action. `filter` selects the jobs that had failed at the time `seen`."""
 
     label: Text
-    action: JobAction
-    jobs_page: JobActionAdmin
+    actions: Mapping[GroupState, tuple[JobActionAdmin, JobAction]]
     filter: JobFilter
     seen: datetime
     back: str
@@ -100,7 +99,7 @@ class GroupActionAdmin(PgbusAdmin):
         wrap, model = self.admin_site.admin_view, self.opts.model_name
         return [
             path("", wrap(self.changelist_view), name=f"pgbus_{model}_changelist"),
-            *(path(f"{name}/", wrap(self._view(name)), name=f"pgbus_{model}_{name}") for name in LABELS),
+            *(path(f"{name}/", wrap(self._view(name)), name=f"pgbus_{model}_{name}") for name in NAMES),
         ]
 
     def jobs_page(self, state: GroupState) -> JobActionAdmin | None:
@@ -137,20 +136,29 @@ class GroupActionAdmin(PgbusAdmin):
         return self._run(request, asked, cursor) if confirmed else self._confirm(request, asked, cursor)
 
     def _parse(self, request: HttpRequest, name: str) -> GroupRequest:
-        group = clean_parameter(request.GET, "group")
-        state = errors.state_of(group)
-        jobs_page = self.jobs_page(state)
-        if jobs_page is None or not self.may(request, state, name):
-            raise PermissionDenied
+        group, of_task = clean_parameter(request.GET, "group"), clean_parameter(request.GET, "all")
         chosen = chosen_filters(request.GET)
-        filter = job_filter({**chosen, **chosen_filters(request.POST)}, group=group)
+        if unsupported := unsupported_filters(request.GET):
+            raise ValueError(f"This action cannot filter by {', '.join(unsupported)}. Use the Jobs page instead.")
+        if group or not of_task:
+            states = [errors.state_of(group)]
+        else:
+            states = [state for state in MODELS if state in of_task.split(",")]
+            if not states or name != "retry" or "task" not in chosen:
+                raise ValueError("Expected an error group, or a task and the states whose jobs to retry.")
+        actions = {}
+        for state in states:
+            if (jobs_page := self.jobs_page(state)) is None or not self.may(request, state, name):
+                raise PermissionDenied
+            actions[state] = (jobs_page, ACTIONS[state, name])
+        job_states = tuple(errors.JOB_STATES[state] for state in states)
+        filter = job_filter({**chosen, **chosen_filters(request.POST)}, states=job_states, group=group)
         seen = aware(parse_timestamp(request.POST.get(SEEN_AT_FIELD, "")) or stats.pauses().now)
         # The group's id implies its task. Naming the task spares PostgreSQL the tracebacks of all other tasks.
         task = clean_parameter(request.GET, "of") or filter.task
         return GroupRequest(
-            label=LABELS[name],
-            action=ACTIONS[state, name],
-            jobs_page=jobs_page,
+            label=ACTIONS[states[0], name].label if group else label_for_all(states),
+            actions=actions,
             filter=replace(filter, task=task, until=min(filter.until or seen, seen)),
             seen=seen,
             back=f"{self.url('changelist')}?{urlencode(chosen)}".removesuffix("?"),
@@ -161,21 +169,29 @@ class GroupActionAdmin(PgbusAdmin):
         found = errors.members(asked.filter, cursor=cursor, seconds=COUNT_SECONDS)
         number, exact = len(found.ids), not (cursor or found.cursor)
         if exact and not number:
-            self.message_user(request, gettext("This error group has no jobs left."), messages.WARNING)
+            self.message_user(request, gettext("No matching failed jobs were found."), messages.WARNING)
             return HttpResponseRedirect(asked.back)
-        action, filter = asked.action, asked.filter
-        group = errors.with_messages([found.group])[0] if found.group else None
+        parts = [
+            (action, count)
+            for state, (_page, action) in asked.actions.items()
+            if (count := len(found.by_state.get(state, ()))) or not exact
+        ]
+        group = errors.with_messages([found.group])[0] if found.group and asked.filter.error_group else None
+        rows = selected_jobs(job_stats.jobs(found.ids[:MAX_LISTED_JOBS], _places(asked.filter)))
         context = {
-            "title": action.question(number)
+            "title": " ".join(action.question(count) for action, count in parts)
             if exact
-            else gettext("%(action)s: all jobs in this group?") % {"action": asked.label},
+            else gettext("%(action)s: all matching failed jobs?") % {"action": asked.label},
             "crumb": asked.label,
             "group": group and described(group),
-            "queue": formatting.printable(filter.queue),
+            "criteria": criteria(chosen_filters(request.GET)),
+            "rows": rows,
+            "not_listed": formatting.number(number - len(rows)) if exact and number > len(rows) else "",
             "at_least": "" if exact else formatting.number(number),
-            "warning": action.warning,
-            "button": action.button(number) if exact else asked.label,
-            "destroys": action.destroys,
+            "warning": parts[0][0].warning,
+            "stands": parts[1][0].warning if len(parts) > 1 else "",
+            "button": parts[0][0].button(number) if exact and len(parts) == 1 else asked.label,
+            "destroys": parts[0][0].destroys,
             "hidden": asked.hidden(GroupProgress(total=number, about=not exact)),
             "back": asked.back,
         }
@@ -184,17 +200,23 @@ class GroupActionAdmin(PgbusAdmin):
     def _run(self, request: HttpRequest, asked: GroupRequest, cursor: str) -> HttpResponse:
         """Run the action on the group's next jobs. Report the outcome if that was all, or render the progress page."""
         first, ids = not cursor, list[int]()
+        by_state: dict[GroupState, list[int]] = {state: [] for state in asked.actions}
         deadline = time.monotonic() + PART_SECONDS
         while True:
             found = errors.members(asked.filter, cursor=cursor, seconds=0)
             ids += found.ids
+            for state, some in found.by_state.items():
+                by_state[state] += some
             cursor = found.cursor
             if not cursor or len(ids) >= PART_JOBS or time.monotonic() >= deadline:
                 break
         at_once = first and not cursor
-        counts = asked.jobs_page.carry_out(request, asked.action, sorted(ids), asked.seen, together=not at_once)
+        counts: OutcomeCounts = {}
+        for state, (jobs_page, action) in asked.actions.items():
+            done = jobs_page.carry_out(request, action, sorted(by_state[state]), asked.seen, together=not at_once)
+            counts |= {(log, f"{state} {variant}"): outcome for (log, variant), outcome in done.items()}
         if at_once:
-            asked.jobs_page.show_messages(request, counts)
+            jobs_page.show_messages(request, counts)
             return HttpResponseRedirect(asked.back)
         progress = GroupProgress.of(request.POST) or GroupProgress(total=0, about=True)
         progress = progress.advance(ids, count_changed(counts), over=not cursor)
@@ -207,6 +229,17 @@ class GroupActionAdmin(PgbusAdmin):
             "back": asked.back,
         }
         return self.page(request, "progress.html", context)
+
+
+def label_for_all(states: Sequence[GroupState]) -> Text:
+    """Return the name of the action that retries all of a task's failed jobs in these states."""
+    if len(states) > 1:
+        return gettext("Redrive and run all now")
+    return MATCHING_LABELS[ACTIONS[states[0], "retry"].name]
+
+
+def _places(filter: JobFilter) -> list[str]:
+    return [job_stats.STATES[state] for state in filter.states]
 
 
 def described(group: errors.ErrorGroup) -> dict[str, Any]:

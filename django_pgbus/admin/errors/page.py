@@ -15,8 +15,9 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.errors.actions import ACTIONS, LABELS, MODELS, GroupActionAdmin, described
-from django_pgbus.admin.errors.params import chosen_filters, job_filter
+from django_pgbus.admin.errors.actions import ACTIONS, MODELS, NAMES, GroupActionAdmin, described, label_for_all
+from django_pgbus.admin.errors.params import chosen_filters, job_filter, unsupported_filters
+from django_pgbus.admin.jobs.search_form import JobSearch, task_hint
 from django_pgbus.admin.jobs.tabs import tabs
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Message
@@ -56,11 +57,18 @@ class ErrorsAdmin(GroupActionAdmin):
             "title": _("Errors"),
             "tabs": tabs(self, request, "errors"),
             "chosen": {name: formatting.printable(value) for name, value in chosen.items()},
+            "task_hint": task_hint(chosen.get("task", "")),
             "periods": [
                 {"label": label, "url": _query(chosen, since=since, until=""), "chosen": _is_period(chosen, since)}
                 for since, label in PERIODS.items()
             ],
         }
+        if unsupported := unsupported_filters(request.GET):
+            text = gettext("The Errors page cannot filter by these parameters: %(names)s.")
+            jobs = self.link(request, Message)
+            context["problem"] = text % {"names": ", ".join(unsupported)}
+            context["jobs_url"] = jobs and jobs + JobSearch({**chosen, **unsupported}).query_string()
+            return self.page(request, "errors/groups.html", {**context, **(extra_context or {})})
         try:
             errors.check_cursor(cursor)
         except ValueError:
@@ -78,10 +86,21 @@ class ErrorsAdmin(GroupActionAdmin):
                 "rows": [self._row(request, group, chosen, cursor) for group in found.groups],
                 "tasks": sorted({formatting.printable(group.task) for group in found.groups}),
                 "totals": list(_totals(found, states)),
+                "retry_all": self._retry_all(request, found, chosen, partial=bool(cursor or found.cursor)),
                 **_coverage(found, chosen, cursor),
                 **_paging(found, chosen, cursor, offset),
             }
         return self.page(request, "errors/groups.html", {**context, **(extra_context or {})})
+
+    def _retry_all(
+        self, request: HttpRequest, found: ErrorGroups, chosen: Mapping[str, str], *, partial: bool
+    ) -> dict[str, Any]:
+        """Return the button that retries all groups of the chosen task, or {} if the user can retry none."""
+        numbers = {"dead": found.dead, "retrying": found.retrying}
+        states = [state for state in MODELS if (partial or numbers[state]) and self.may(request, state, "retry")]
+        if "task" not in chosen or not states:
+            return {}
+        return {"label": label_for_all(states), "url": self.url("retry") + _query(chosen, all=",".join(states))}
 
     def _row(self, request: HttpRequest, group: ErrorGroup, chosen: Mapping[str, str], cursor: str) -> dict[str, Any]:
         jobs = {**chosen, "state": errors.JOB_STATES[group.state], "task": group.task, "error_group": group.id}
@@ -93,8 +112,9 @@ class ErrorsAdmin(GroupActionAdmin):
             "sample": str(group.sample_id),
             "sample_url": self.link(request, MODELS[group.state], "change", group.sample_id),
             "buttons": [
-                {"label": label, "url": self.url(name) + target, "destroys": ACTIONS[group.state, name].destroys}
-                for name, label in LABELS.items()
+                {"label": action.label, "url": self.url(name) + target, "destroys": action.destroys}
+                for name in NAMES
+                for action in [ACTIONS[group.state, name]]
                 if self.may(request, group.state, name)
             ],
         }

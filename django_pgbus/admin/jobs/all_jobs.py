@@ -29,7 +29,7 @@ from django_pgbus.admin.jobs.cells import arguments_html
 from django_pgbus.admin.jobs.list_base import MODELS
 from django_pgbus.admin.jobs.matching import MATCHING_LABELS, MatchingAdmin, count_matches
 from django_pgbus.admin.jobs.progress_bar import progress_bar
-from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list
+from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list, task_hint
 from django_pgbus.admin.jobs.selection import ACTION_LABELS, ACTION_ORDER
 from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
 from django_pgbus.batches.models import Batch
@@ -142,6 +142,7 @@ class AllJobsAdmin(MatchingAdmin):
             "form": self.search_form(request, search, found.jobs, snapshot),
             "clear_url": self.url("changelist") if search.is_active else "",
             "problem": problem,
+            "task_hint": task_hint(search.values.get("task", "")),
             "rows": list(self._rows(request, search, found, snapshot)) if found.jobs else [],
             "notes": found.notes,
             "coverage": found.coverage,

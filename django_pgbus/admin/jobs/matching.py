@@ -31,12 +31,12 @@ from django_pgbus.admin.common.actions import (
     OutcomeCounts,
     count_changed,
 )
+from django_pgbus.admin.common.criteria import criteria
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
-from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.search_form import STATE_LABELS, InvalidSearchError, JobSearch
-from django_pgbus.admin.jobs.selection import SelectedJob, SelectionAdmin
+from django_pgbus.admin.jobs.selection import SelectionAdmin, selected_jobs
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -124,16 +124,12 @@ class MatchingAdmin(SelectionAdmin):
         context = {
             "title": first.question(number),
             "crumb": first.label,
-            "warning": " ".join(dict.fromkeys(str(action.warning) for _admin, action in actions.values())),
+            "warning": first.warning,
             "button": first.button(number),
             "destroys": first.destroys,
             "aside": gettext("This affects the matching jobs in these states: %(states)s.") % {"states": states},
-            "rows": [
-                SelectedJob(
-                    formatting.printable(str(job)), job_labels.code_at(job.task, of_event=job_labels.is_event_copy(job))
-                )
-                for job in listed
-            ],
+            "criteria": criteria({**search.values, "state": ""}),  # `aside` names the states.
+            "rows": selected_jobs(listed),
             "not_listed": formatting.number(number - len(listed)) if listed and number > len(listed) else "",
             "part": formatting.number(MAX_COUNT) if number > MAX_COUNT else "",
             "hidden": _hidden(first, frozen, now, ActionProgress(total=number), ""),

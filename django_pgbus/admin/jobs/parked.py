@@ -24,10 +24,12 @@ from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import DisplayStatus
+from django_pgbus.observability import key_names
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.redaction import secret_keys
 
 MAX_KEY_CHARACTERS: Final = 60  # The change list truncates longer keys.
+MAX_SAMPLED_JOBS: Final = 50  # How many jobs of a key are read to tell whether the key contains a secret.
 # The order in which waiting jobs are moved to their queue when a slot or key becomes free.
 PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")
 
@@ -35,7 +37,7 @@ PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")
 class WaitsForFilter(ChoiceFilter):
     """Filter by whether a job waits for a slot, a uniqueness key or a rate limit."""
 
-    title = _("waits for")
+    title = _("reason for waiting")
     parameter_name = "waits_for"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
@@ -78,7 +80,12 @@ class KeyFilter(LinkedValueFilter):
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the jobs that wait for the key. The `waits_for` condition lets PostgreSQL use the index."""
-        return queryset.filter(waits_for__in=BlockedExecution.WaitsFor.values, key=secret_keys.resolve(value))
+        key, kinds = secret_keys.resolve(value), BlockedExecution.WaitsFor.values
+        waiting = queryset.filter(waits_for__in=kinds, key=key)
+        if key != value:
+            return waiting
+        names = key_names.names_of(list(waiting.order_by().values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
+        return waiting.none() if key_names.confirms_guess(value, names.get(key, "")) else waiting
 
 
 class ParkedAdmin(BaseJobAdmin):

@@ -148,7 +148,7 @@ class JobSearch:
         )
         return {
             "url": url,
-            "text": formatting.printable(self.text),
+            "text": self.text,
             "states": [{"name": name, "label": label, "chosen": name == chosen} for name, label in states.items()],
             "fields": [
                 {"name": name, "label": label, "value": self.values.get(name, ""), "options": options}
@@ -165,6 +165,13 @@ class JobSearch:
             "error_group": self.values.get("error_group", ""),
             "without_group_url": url + self.query_string(error_group=""),
         }
+
+
+def task_hint(task: str) -> str:
+    """Return why a task filter found nothing, if its value is not a dotted path."""
+    if not task or "." in task:
+        return ""
+    return gettext("The task filter expects the whole dotted path, such as shop.tasks.send_invoice.")
 
 
 def _state_names(query: QueryDict) -> list[str]:

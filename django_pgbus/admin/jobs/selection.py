@@ -21,12 +21,14 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import MAX_LISTED_JOBS, SEEN_AT_FIELD, JobAction, JobActionAdmin
+from django_pgbus.admin.common.criteria import criteria
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import MODELS
 from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.stats import MAX_COUNT, pauses
+from django_pgbus.search import argument_previews
 from django_pgbus.tasks import stats
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.stats import ListedJob
@@ -55,9 +57,23 @@ class SelectedJob:
 
     text: str
     found_task: Any
+    preview: str
 
     def __str__(self) -> str:
         return self.text
+
+
+def selected_jobs(jobs: Sequence[ListedJob]) -> list[SelectedJob]:
+    """Return the jobs as a confirmation page lists them, with their masked arguments."""
+    previews = argument_previews(jobs)
+    return [
+        SelectedJob(
+            formatting.printable(str(job)),
+            job_labels.code_at(job.task, of_event=job_labels.is_event_copy(job)),
+            previews.get(job.id, ""),
+        )
+        for job in jobs
+    ]
 
 
 class SelectionAdmin(BaseJobAdmin):
@@ -112,21 +128,16 @@ class SelectionAdmin(BaseJobAdmin):
     ) -> HttpResponse:
         """Render the confirmation page, which also counts the selected jobs to which the action does not apply."""
         jobs = [job for one in selections for job in one.jobs]
-        warnings = dict.fromkeys(str(one.action.warning) for one in selections)
         first = selections[0].action
-        rows = [
-            SelectedJob(
-                formatting.printable(str(job)), job_labels.code_at(job.task, of_event=job_labels.is_event_copy(job))
-            )
-            for job in jobs[:MAX_LISTED_JOBS]
-        ]
+        rows = selected_jobs(jobs[:MAX_LISTED_JOBS])
         context = {
             "title": first.question(len(jobs)),
             "crumb": first.label,
-            "warning": " ".join(warnings),
+            "warning": first.warning,
             "button": first.button(len(jobs)),
             "destroys": first.destroys,
             "aside": _not_applicable_message(not_applicable) if not_applicable else "",
+            "criteria": criteria(request.GET),
             "rows": rows,
             "not_listed": formatting.number(len(jobs) - len(rows)) if len(jobs) > len(rows) else "",
             "hidden": [

@@ -181,7 +181,8 @@ class DiscardLock(ObjectAction):
         """Return the lock if the job or batch named in the query string still holds it."""
         key = secret_keys.resolve(query.get("key", ""))
         found = None if key_problem(key) else uniqueness_stats.lock(key)
-        return key_names.masked_locks([found])[0] if found and str(found.message) == query.get("job") else None
+        held = [found] if found and str(found.message) == query.get("job") else []
+        return next(iter(key_names.masked_locks(held, query.get("key", ""))), None)
 
     def ask(self, found: LockStats) -> dict[str, Any]:
         """Return the confirmation texts, which warn that the work may be done twice."""
@@ -247,7 +248,7 @@ LOCK_ACTIONS: Final[tuple[ObjectAction, ...]] = (RELEASE, DISCARD_PARKED, DISCAR
 def _concurrency_key(query: QueryDict) -> KeyStats | None:
     key = secret_keys.resolve(query.get("key", ""))
     found = None if key_problem(key) else concurrency_stats.key(key)
-    return found and key_names.masked_limits([found])[0]
+    return next(iter(key_names.masked_limits([found] if found else [], query.get("key", ""))), None)
 
 
 def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:

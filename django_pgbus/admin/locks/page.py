@@ -77,7 +77,7 @@ class LocksAdmin(ObjectActionAdmin):
     # --- uniqueness ---------------------------------------------------------------------------------------
 
     def _unique(self, request: HttpRequest, search: str) -> dict[str, Any]:
-        locks = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(search)))
+        locks = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(search)), search)
         total = uniqueness_stats.total()
         waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
         may_discard = self.may(request, DISCARD_LOCK)
@@ -118,10 +118,10 @@ class LocksAdmin(ObjectActionAdmin):
         if not search:
             keys = concurrency_stats.busiest()
         else:
-            search = secret_keys.resolve(search)
-            wanted = [] if key_problem(search) else sorted({search, stored(search)})
+            resolved = secret_keys.resolve(search)
+            wanted = [] if key_problem(resolved) else sorted({resolved, stored(resolved)})
             keys = [key for key in concurrency_stats.describe_keys(wanted) if key.slots or key.parked]
-        keys = key_names.masked_limits(keys)
+        keys = key_names.masked_limits(keys, search)
         may_release, may_discard = self.may(request, RELEASE), self.may(request, DISCARD_PARKED)
         rows = [self._limited_row(request, key, release=may_release, discard=may_discard) for key in keys]
         most = concurrency_stats.MAX_KEYS

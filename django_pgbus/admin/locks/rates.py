@@ -18,13 +18,15 @@ def section(search: str, parked_url: Callable[[str], str], max_key_characters: i
     """Return the template context of the section. `parked_url` builds the link to the jobs waiting for a key."""
     wanted = None
     if search:
-        search = secret_keys.resolve(search)
-        wanted = [] if key_problem(search) else sorted({search, stored(search)})
+        resolved = secret_keys.resolve(search)
+        wanted = [] if key_problem(resolved) else sorted({resolved, stored(resolved)})
     keys = stats.keys(wanted)
     masked = key_names.names_of([key.sample for key in keys if key.sample is not None])
     rows = []
     for key in keys:
         name = masked.get(key.key, key.name)
+        if not (key.rate or key.waiting) or key_names.confirms_guess(search, name):
+            continue
         rows.append(
             {
                 "key": formatting.shortened(name or key.key, max_key_characters),

@@ -14,7 +14,7 @@ from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.rates import stats as rate_stats
-from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.redaction import secret_keys
 from django_pgbus.uniqueness import stats as uniqueness_stats
 
 MAX_KEYS: Final = rate_stats.MAX_KEYS
@@ -22,14 +22,16 @@ HOLDERS_SHOWN: Final = 5
 
 
 def _declare(parser: ArgumentParser) -> None:
-    parser.add_argument("--key", help="Only this key. A key that contains a sensitive argument is never found.")
+    parser.add_argument("--key", help="Only this key. A key with a sensitive argument needs its `masked:` reference.")
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    key = shared.string(options, "key")
-    found = {"unique": _unique(key), "concurrency": _concurrency(key), "rates": _rates(key)}
-    if key:  # A match would confirm a guess at the masked part.
-        found = {kind: [row for row in rows if MASK not in row["key"]] for kind, rows in found.items()}
+    search = shared.string(options, "key")
+    key = secret_keys.resolve(search)
+    found = {
+        kind: [row for row in read(key) if not key_names.confirms_guess(search, row["key"])]
+        for kind, read in (("unique", _unique), ("concurrency", _concurrency), ("rates", _rates))
+    }
     terminal.result({**found, "more": any(len(rows) >= MAX_KEYS for rows in found.values())}, _render)
 
 

@@ -10,25 +10,10 @@ from typing import Any, Final
 from django.utils import timezone
 
 from django_pgbus.diagnostics.health import age
+from django_pgbus.reprs import escaped as escaped
 
-# Control characters (C0, DEL and C1), format characters (which include the bidirectional overrides), surrogates, and
-# line and paragraph separators.
-ESCAPED_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
-JOINERS: Final = "\u200c\u200d"  # Persian text and emoji need these two format characters, which move nothing.
 GAP: Final = "  "
 MIN_FLEXIBLE_WIDTH: Final = 24
-
-
-def escaped(text: str) -> str:
-    """Return `text` as one line, with each character that could control a terminal replaced by its escape."""
-    if text.isprintable():
-        return text
-    return "".join(
-        char.encode("unicode_escape").decode("ascii")
-        if unicodedata.category(char) in ESCAPED_CATEGORIES and char not in JOINERS
-        else char
-        for char in text
-    )
 
 
 def width(text: str) -> int:

@@ -115,7 +115,7 @@ class Concurrency:
 
 def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
     """List the uniqueness keys that are held: by which job or batch, since when, and how many jobs wait for each."""
-    found = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(key), limit))
+    found = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(key), limit), key)
     waiting = concurrency_stats.waiting_for([lock.key for lock in found])
     return Locks(
         total=uniqueness_stats.total(), locks=[lock_of(lock, waiting.get(lock.key, Count(0))) for lock in found]
@@ -130,8 +130,8 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     waiting jobs.
     """
     totals = concurrency_stats.totals()
-    if key := secret_keys.resolve(key):
-        wanted = concurrency_stats.describe_keys(sorted({key, stored(key)}))
+    if resolved := secret_keys.resolve(key):
+        wanted = concurrency_stats.describe_keys(sorted({resolved, stored(resolved)}))
         found = [one for one in wanted if one.slots or one.parked]
     else:
         found = concurrency_stats.busiest(limit)
@@ -141,7 +141,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
         parked_for_uniqueness_keys=totals.parked_for_keys.number,
         slots_held=totals.slots,
         keys_at_limit=totals.at_limit,
-        keys=[limited_key(one) for one in key_names.masked_limits(found)],
+        keys=[limited_key(one) for one in key_names.masked_limits(found, key)],
     )
 
 
