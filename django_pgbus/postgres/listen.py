@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import selectors
+import select
 import time
 import uuid
 from typing import Any, Final
@@ -131,21 +131,21 @@ class Listener:
         session = self._session
         if session is None:
             raise psycopg.OperationalError("not connected")
-        messages = self._arrived(session)
-        if not messages:
-            with selectors.PollSelector() as selector:  # select() fails on descriptors above 1023.
-                selector.register(session.fileno(), selectors.EVENT_READ)
-                if interrupt is not None:
-                    selector.register(interrupt, selectors.EVENT_READ)
-                readable = [key.fd for key, _ in selector.select(max(0.0, seconds))]
-            if session.fileno() in readable:
-                messages = self._arrived(session)
-        return messages
-
-    def _arrived(self, session: psycopg.Connection[Any]) -> list[Any]:
         # Read through libpq, because psycopg's notifies() would hold the connection's lock. consume_input() raises if the
         # server has gone.
-        session.pgconn.consume_input()
+        if session.pgconn.ssl_in_use:  # TLS can hold received data that poll() does not report.
+            session.pgconn.consume_input()
+        if messages := self._arrived(session):
+            return messages
+        poller = select.poll()  # select() fails on descriptors above 1023.
+        poller.register(session.fileno(), select.POLLIN)
+        if interrupt is not None:
+            poller.register(interrupt, select.POLLIN)
+        if poller.poll(max(0.0, seconds) * 1000):
+            session.pgconn.consume_input()
+        return self._arrived(session)
+
+    def _arrived(self, session: psycopg.Connection[Any]) -> list[Any]:
         texts, self._buffered = self._buffered, []
         while notification := session.pgconn.notifies():
             texts.append(notification.extra.decode("utf-8", "replace"))

@@ -8,6 +8,7 @@ return a wait instead of sleeping.
 
 from __future__ import annotations
 
+import contextlib
 import random
 import threading
 from typing import ClassVar, Final
@@ -16,7 +17,7 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.worker.loops.outage import Outage
 
-MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; threading.Event rejects an infinite timeout
+MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; a lock rejects an infinite timeout
 FIRST_BACKOFF_SECONDS: Final = 0.1
 # The longest wait after an error, chosen so that a loop reconnects within 2 s of the database's return.
 MAX_BACKOFF_SECONDS: Final = 1.5
@@ -31,7 +32,9 @@ class Loop:
     part: ClassVar[str] = "worker"  # the name of this loop in logs and signals
 
     def __init__(self) -> None:
-        self._wake_event = threading.Event()
+        # Released to wake the loop. A threading.Event would do the same in Python code, on the path of every job.
+        self._asleep = threading.Lock()
+        self._asleep.acquire()
         self._stopping = False
         self._failures = 0
         # Monotonic time at which the database connection was opened, or infinity while there is none.
@@ -66,12 +69,14 @@ class Loop:
                 wait = self.on_error(error)
             else:
                 self._on_success()
-            self._wake_event.wait(min(max(wait, 0.0), MAX_WAIT_SECONDS))
-            self._wake_event.clear()  # Cleared only after the wait, so that a wake() during a step is not lost.
+            # After a wake() during the step, the lock is free and the next step starts at once.
+            self._asleep.acquire(timeout=min(max(wait, 0.0), MAX_WAIT_SECONDS))
 
     def wake(self) -> None:
         """End the current wait, so that the next step starts at once."""
-        self._wake_event.set()
+        if self._asleep.locked():
+            with contextlib.suppress(RuntimeError):  # Another thread has just released it.
+                self._asleep.release()
 
     def stop(self) -> None:
         """End the loop after its current step."""

@@ -30,7 +30,7 @@ class ListenLoop(Loop):
         self._on_notifications = on_notifications
         self._on_connected = on_connected
         # Lets stop() interrupt the wait for notifications. Only the object's wake-up pipe is used, not its signal
-        # handlers.
+        # handlers. The pipe is never emptied, because a stop is final.
         self._interrupt = ShutdownRequests()
         self._next_test = 0.0
         self.is_receiving: bool | None = None
@@ -52,7 +52,6 @@ class ListenLoop(Loop):
         messages = self._session.wait(
             min(MAX_WAIT_SECONDS, self._next_test - time.monotonic()), self._interrupt.fileno()
         )
-        self._interrupt.settle()
         self._deliver(messages)
         return 0.0
 
