@@ -77,6 +77,8 @@ def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     needed = {d: key for d in deliveries if (key := bound[d].while_executing)}
     if needed:
         _free_expired_keys(sorted({key.key for key in needed.values()}))
+    if not any(one.limit or one.rate or one.while_executing for one in bound.values()):
+        return PickedUp(taken=list(deliveries))  # An `until_executed` key was already acquired by the enqueue.
     picked = PickedUp()
     for subset, acquired in all_or_each(deliveries, lambda some, timeout: _acquire_slot_and_key(some, bound, timeout)):
         picked.add(PickedUp(contested=list(subset)) if acquired is None else _after_acquiring(acquired))

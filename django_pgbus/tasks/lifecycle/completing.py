@@ -189,6 +189,8 @@ def _settle(
         return retrying(lambda: settle(ordered))
     constrained = {o.delivery.id for o in ordered if o.delivery.constraints is not None and o.delivery.event is None}
     claimed = {o.delivery.id: o.delivery for o in ordered if event_claims.claims(o.delivery)}
+    bound = [constraints.readable(o.delivery.constraints) for o in ordered if o.delivery.id in constrained]
+    unreadable = not all(one.needs_admission for one in bound)  # Such a job may hold anything.
 
     def transition() -> list[Row]:
         with transaction.atomic(using=database()):
@@ -204,6 +206,8 @@ def _settle(
                 succeeded=batches if succeeded else (),
                 failed=() if succeeded else batches,
                 claimed=[] if succeeded else [(delivery.id, delivery.delivery) for delivery in ended],
+                has_slots=unreadable or any(one.limit for one in bound),
+                has_keys=unreadable or any(one.unique for one in bound),
             )
             if succeeded and (lost := {delivery.id for delivery in ended} - claims.complete(ended)):
                 raise _ClaimsLost(lost)

@@ -84,6 +84,8 @@ def settled(
     succeeded: Iterable[int | None] = (),
     failed: Iterable[int | None] = (),
     claimed: Sequence[tuple[int, int]] = (),
+    has_slots: bool = True,
+    has_keys: bool = True,
 ) -> None:
     """
     Release the slots, uniqueness keys and event claims of jobs that have stopped running.
@@ -95,13 +97,16 @@ def settled(
     waiting: jobs that will run again. They keep their slot (without its lease) and their `until_executed` key.
     succeeded, failed: one batch id per job, to be counted; None for a job outside a batch.
     claimed: (job id, delivery number) of idempotent handlers' runs that ended without handling their event.
+    has_slots, has_keys: False if none of the jobs can hold a slot, or a key. That saves the statements that free them.
 
     Locks: semaphore_slots, uniqueness_keys, processed_events.
     """
     ids, waiting = sorted(ids), sorted(waiting)
-    freed = slots.free(ids)
-    slots.stop_leases(waiting)
-    unique_keys = keys.free(ids, waiting)
+    freed: list[str] = []
+    if has_slots:
+        freed = slots.free(ids)
+        slots.stop_leases(waiting)
+    unique_keys = keys.free(ids, waiting) if has_keys else []
     claims.release(claimed)
     let_in_after_commit(freed, unique_keys, counts.settled(succeeded=succeeded, failed=failed))
 
