@@ -8,9 +8,8 @@ succeeds, and workers find the job with their next poll. `coalescing.py` decides
 
 from __future__ import annotations
 
-import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from typing import Any, Final
 
 from django.db import connections, transaction
@@ -36,19 +35,8 @@ class _RecentlySent:
 
     def __init__(self) -> None:
         self.coalescer = Coalescer()
-        self.lock = threading.Lock()
-        self.notified_at: dict[tuple[str | int, ...], float] = {}
         self.registered_at: dict[Level, float] = {}
         self.server: str | None = None  # identifies the database server that ran the last NOTIFY
-
-    def should_wake(self, key: tuple[str | int, ...], now: float) -> bool:
-        with self.lock:
-            if now - self.notified_at.get(key, -1.0) < COALESCE_SECONDS:
-                return False
-            if len(self.notified_at) > 10_000:
-                self.notified_at.clear()
-            self.notified_at[key] = now
-            return True
 
     def not_registered(self, levels: Iterable[Level], now: float) -> list[Level]:
         return [
@@ -73,15 +61,6 @@ def clear_level_cache() -> None:
     Call this when the rows may have been lost, for example after a failover.
     """
     _sent.registered_at.clear()
-
-
-def should_wake(key: tuple[str | int, ...], now: float) -> bool:
-    """
-    Return False if this process sent a NOTIFY for this key within `COALESCE_SECONDS`.
-
-    Otherwise record the time and return True.
-    """
-    return _sent.should_wake(key, now)
 
 
 class _NotifyWorkersHook:
@@ -110,25 +89,37 @@ class _NotifyWorkersHook:
 
 
 def _register_and_notify(levels: dict[Level, int], due_in: dict[str, float], *, coalesced: bool = True) -> None:
-    now = time.monotonic()
     register_levels(levels)
+    ready = [(level, position, ["ready", *level, position]) for level, position in levels.items() if position]
+    due = [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
+    if notify_of_commit(ready, due, coalesced=coalesced):
+        register_levels(levels)
+
+
+def notify_of_commit(
+    added: Iterable[tuple[Hashable, int, list[Any]]], others: Iterable[list[Any]] = (), *, coalesced: bool
+) -> bool:
+    """
+    Send the notifications for one commit, except those that polling workers do not need. Return what `notify` returns.
+
+    added: (key, position, notification) for each queue and priority, or stream, to which the commit added rows.
+    others: notifications that are always sent.
+    coalesced: False for a long transaction. It always notifies, because polling workers may have passed its position.
+    """
+    now = time.monotonic()
     notifications: list[list[Any]] = []
     busy = []
-    for level, position in levels.items():
-        if not position:
-            continue
-        # A long transaction always notifies, because polling workers may have passed its position.
-        send = _sent.coalescer.decide(level, position, now) if coalesced else Send.CALM
+    for key, position, notification in added:
+        send = _sent.coalescer.decide(key, position, now) if coalesced else Send.CALM
         if send is Send.CALM:
-            notifications.append(Calm(["ready", *level, position]))
+            notifications.append(Calm(notification))
         elif send is Send.BUSY:
-            notifications.append(["ready", *level, position])
-            busy.append(level)
-    notifications += [["due", queue, seconds] for queue, seconds in due_in.items() if wakes_for_delay(seconds)]
-    if notify(notifications):
-        register_levels(levels)
-    for level in busy:
-        _sent.coalescer.record_busy(level, now)
+            notifications.append(notification)
+            busy.append(key)
+    is_new_server = notify([*notifications, *others])
+    for key in busy:
+        _sent.coalescer.record_busy(key, now)
+    return is_new_server
 
 
 def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) -> None:

@@ -81,7 +81,7 @@ def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTabl
             else:
                 raise
         else:
-            waking.after_commit(log.id)
+            waking.after_commit(log.id, log.headroom.position)
             return result
     raise AssertionError("unreachable")
 

@@ -28,6 +28,11 @@ class Headroom:
         self._position = self._end = 0
         self._seen_at = self._queried_at = float("-inf")
 
+    @property
+    def position(self) -> int:
+        """Return the last recorded position, or 0 if there is none."""
+        return self._position
+
     def record_position(self, position: int) -> None:
         """Remember the stream position that an append in this process has just received."""
         self._position = position

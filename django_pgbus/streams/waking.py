@@ -25,7 +25,7 @@ class _StreamWakeHook:
     def __init__(self) -> None:
         self.has_run = False
         self.began = time.monotonic()
-        self.streams: set[int] = set()
+        self.streams: dict[int, int] = {}  # {stream id: the last position that this process appended}
 
     def run_after_commit(self) -> None:
         """Send the notifications. This is a named method because Django logs a failed hook by its name."""
@@ -33,31 +33,24 @@ class _StreamWakeHook:
         _wake(self.streams, coalesced=time.monotonic() - self.began < wake.COALESCE_SECONDS)
 
 
-def after_commit(stream: int) -> None:
+def after_commit(stream: int, position: int) -> None:
     """
-    Notify the stream's workers after the caller's transaction commits, at most once every 50 ms.
+    Notify the stream's workers after the caller's transaction commits, unless they are polling anyway.
+
+    `position` is the last position that this process appended. It only serves to estimate how busy the stream is.
 
     With autocommit off, Django runs no on_commit() hooks, and workers find the entries by polling.
     """
     connection = connections[database()]
     if connection.in_atomic_block:
-        shared_hook(connection, _StreamWakeHook).streams.add(stream)
+        shared_hook(connection, _StreamWakeHook).streams[stream] = position
     elif connection.get_autocommit():
         try:  # Like a robust on_commit() hook, a failed notification must not fail the caller.
-            _wake((stream,), coalesced=True)
+            _wake({stream: position}, coalesced=True)
         except Exception as error:
             signals.wake_failed.send_robust(sender=None, exception=error)
 
 
-def _wake(streams: set[int] | tuple[int], *, coalesced: bool) -> None:
-    now = time.monotonic()
-    # Skip a stream if this process sent a notification for it within the last 50 ms. The exception is a transaction
-    # that ran longer than 50 ms (`coalesced` is false). Such a transaction appended before the recent notifications
-    # were sent, so they do not cover its entries.
-    wake.notify(
-        [
-            ["stream", stream]
-            for stream in sorted(streams)
-            if wake.should_wake(("stream", stream, ""), now) or not coalesced
-        ]
-    )
+def _wake(streams: dict[int, int], *, coalesced: bool) -> None:
+    added = [(("stream", stream), position, ["stream", stream]) for stream, position in sorted(streams.items())]
+    wake.notify_of_commit(added, coalesced=coalesced)

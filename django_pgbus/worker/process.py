@@ -19,6 +19,7 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.events import handlers, subscriptions
+from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.schedules import registry as schedules
@@ -300,9 +301,9 @@ class WorkerProcess:
     # --- callbacks between the loops --------------------------------------------------------------------
 
     def _on_notifications(self, notifications: list[Any]) -> None:
-        streams = [notification[1] for notification in notifications if notification[0] == "stream"]
-        if streams:
-            self._stream_loop.on_notifications(streams)
+        for notification in notifications:
+            if notification[0] == "stream":
+                self._stream_loop.on_notifications([notification[1]], keep_polling=not isinstance(notification, Calm))
         if any(notification[0] == SCHEDULES_CHANGED for notification in notifications):
             self._scheduler.schedules_changed()
         if jobs := [

@@ -245,7 +245,7 @@ def _listening():
 def test_the_memory_of_what_was_said_is_bounded(clock):
     sent = wake._RecentlySent()
     for number in range(10_500):
-        sent.should_wake((f"q{number}", 0), clock.now)
+        sent.coalescer.decide((f"q{number}", 0), number, clock.now)
         sent.record_registered([Level(f"q{number}", 0)], clock.now)
-    assert len(sent.notified_at) <= 10_001
+    assert len(sent.coalescer.traffic) <= 10_001
     assert len(sent.registered_at) <= 10_001

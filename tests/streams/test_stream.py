@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
@@ -15,6 +16,8 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import Entry, InvalidPayload, InvalidStream, Stream, StreamDoesNotExist, signals
 from django_pgbus.apps import _declare_streams
 from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
+from django_pgbus.postgres.listen import Calm
+from django_pgbus.queues.coalescing import BURST_JOBS, Coalescer
 from django_pgbus.streams import logs, stream
 from django_pgbus.streams.log_statement import log_table
 from tests.events.test_publishing import heard
@@ -450,7 +453,7 @@ def test_lag_counts_positions_and_the_age_of_the_oldest():
 def notes(monkeypatch):
     sent = []
     monkeypatch.setattr("django_pgbus.queues.wake.notify", lambda notes: sent.extend(notes))
-    monkeypatch.setattr("django_pgbus.queues.wake._sent.notified_at", {})
+    monkeypatch.setattr("django_pgbus.queues.wake._sent.coalescer", Coalescer())
     return sent
 
 
@@ -461,8 +464,23 @@ def test_workers_are_woken_after_the_commit_and_once(notes):
         ledger.append_many([2, 3])
         assert notes == []
     assert notes == [["stream", ledger.id()]]
-    ledger.append(4)
-    assert len(notes) == 1, "coalesced"
+
+
+def test_each_occasional_append_sends_a_calm_notification(notes, monkeypatch):
+    ledger = made()
+    for number in range(30):
+        monkeypatch.setattr("django_pgbus.queues.wake.time", SimpleNamespace(monotonic=lambda at=number * 0.02: at))
+        ledger.append(number)
+    assert notes == [["stream", ledger.id()]] * 30
+    assert {type(note) for note in notes} == {Calm}
+
+
+def test_a_busy_producer_skips_notifications_only_after_one_that_starts_polling(notes, monkeypatch):
+    ledger = made()
+    monkeypatch.setattr("django_pgbus.queues.wake.time", SimpleNamespace(monotonic=lambda: 1.0))
+    for number in range(30):
+        ledger.append(number)
+    assert [type(note) for note in notes] == [Calm] * (BURST_JOBS + 1) + [list]
 
 
 def test_nobody_is_woken_for_what_was_rolled_back(notes):
@@ -478,7 +496,7 @@ def test_a_wake_that_fails_costs_nothing(monkeypatch):
         raise DatabaseError("no")
 
     monkeypatch.setattr("django_pgbus.queues.wake.notify", fails)
-    monkeypatch.setattr("django_pgbus.queues.wake._sent.notified_at", {})
+    monkeypatch.setattr("django_pgbus.queues.wake._sent.coalescer", Coalescer())
     told, _keep = heard(signals.wake_failed)
     ledger = made()
     assert ledger.append(1) == 1

@@ -93,6 +93,8 @@ class GroupRunner:
         self.may_have_work = True  # the next claim may find entries
         self._at_gap = False  # the last claim stopped at a stream entry that is not committed yet
         self.fast_poll_until = 0.0
+        self.notified = False  # in this round, a producer that suppresses no notification has announced entries
+        self._got_range = False  # the last claim of new entries leased some
         # Monotonic time since which the group has been blocked by an uncommitted stream position, or None.
         self._blocked_since: float | None = None
         self.due_at = 0.0  # monotonic time at which the next stream entry is due for a retry
@@ -166,7 +168,7 @@ class GroupRunner:
         self.claimed = self._searched_to = 0
         self.due_at = self._next_full_search = 0.0
         self._blocked_since = None
-        self.has_expired_range = self._at_gap = self._waits_for_keys = False
+        self.has_expired_range = self._at_gap = self._waits_for_keys = self._got_range = False
 
     def stop(self) -> None:
         """Start no more handler calls. Claimed stream entries that have not been started are given back."""
@@ -217,6 +219,19 @@ class GroupRunner:
         shortest, longest = GAP_PROBE_BOUNDS_SECONDS
         return min(longest, max(shortest, (now - self._blocked_since) / 20))
 
+    @property
+    def may_claim_without_probe(self) -> bool:
+        """
+        Return whether to answer a notification with a claim at once, instead of reading the group's state first.
+
+        The worker must know of no position beyond the cursor. The claim then relies on nothing that a probe would
+        refresh: it passes no gap, and it checks the server, the epoch and the pause itself.
+
+        The handler must also be idle and have received the last range that this worker asked for. If several workers
+        consume the group, the others therefore probe, and do not all wait for the cursor's lock.
+        """
+        return self._got_range and not self.busy and max(self.fence.head, self.fence.settled) <= self.claimed
+
     def prepare_claim(self) -> None:
         """If the last claim stopped at a stream position with no visible entry, decide whether the next may skip it."""
         if self._at_gap:
@@ -227,6 +242,7 @@ class GroupRunner:
         assert claim.claimed is not None
         moved = claim.claimed > self.claimed
         self.claimed = claim.claimed
+        self._got_range = claim.range is not None
         # Keep claiming while the position advances. If it stops at an uncommitted entry, the next status query decides when
         # to continue.
         self.may_have_work = moved and self.fence.head > self.claimed

@@ -3,7 +3,8 @@ The loop that claims ranges (batches of consecutive stream entries) for this pro
 
 Each round writes the handlers' results, probes the streams if a probe is due, and claims for every consumer group with
 free capacity. A probe is one read-only statement for all groups. The next range is claimed while the current one is being
-handled, and each claim also commits the previous range. A busy group therefore costs one statement per range.
+handled, and each claim also commits the previous range. A busy group therefore costs one statement per range. A group
+that has caught up claims without a probe when it is notified, so an occasional entry costs one claim and one commit.
 
 `stream_claims.py` does the claiming and `stream_results.py` writes the results.
 """
@@ -32,8 +33,7 @@ from django_pgbus.worker.loops.stream_claims import StreamClaimer
 from django_pgbus.worker.loops.stream_results import ResultWriter
 from django_pgbus.worker.loops.stream_state import StreamLoopState
 
-# How long to keep checking for new entries after a notification. Producers suppress notifications that closely follow one
-# another.
+# How long to keep checking for new entries after a notification from a busy producer, which suppresses its next ones.
 FAST_POLL_SECONDS: Final = 0.055
 FAST_POLL_PAUSE_SECONDS: Final = 0.015
 PAUSE_AFTER_CLAIM_SECONDS: Final = 0.004
@@ -72,7 +72,7 @@ class StreamLoop(ConnectedLoop):
         self._runners = [GroupRunner(consumer.decorated(), watch, on_deadline_set, self.wake) for consumer in consumers]
         self._on_lease_lost = on_lease_lost
         self._server: str | None = None
-        self._notifications: deque[int] = deque()
+        self._notifications: deque[tuple[int, bool]] = deque()  # (stream id, whether to keep polling)
         self._probed_at = 0.0
         self._next_check = 0.0
         self._declare_at = 0.0
@@ -84,10 +84,14 @@ class StreamLoop(ConnectedLoop):
 
     # --- called from other threads ----------------------------------------------------------------------
 
-    def on_notifications(self, streams: list[int]) -> None:
-        """Record that entries were appended to the streams with these ids."""
+    def on_notifications(self, streams: list[int], *, keep_polling: bool = True) -> None:
+        """
+        Record that entries were appended to the streams with these ids.
+
+        keep_polling: the producer may append more entries in the next moments without another notification.
+        """
         if self._runners and not self._draining:  # A loop that is not claiming would never read them.
-            self._notifications.extend(streams)
+            self._notifications.extend((stream, keep_polling) for stream in streams)
             self.wake()
 
     def catch_up(self) -> None:
@@ -210,10 +214,7 @@ class StreamLoop(ConnectedLoop):
             self._shared.idle = not any(runner.busy or runner.done for runner in self._runners)
             self.empty_at = began
         self._roll_forward()
-        if claimed:
-            self._shared.next_probe = min(self._shared.next_probe, time.monotonic() + PAUSE_AFTER_CLAIM_SECONDS)
-            return 0.0
-        return self._seconds_until_work()
+        return 0.0 if claimed else self._seconds_until_work()
 
     def _run_isolated(self, runner: GroupRunner, step: Callable[[GroupRunner], bool]) -> bool:
         """Run `step` for one consumer group. If it fails, only that group backs off."""
@@ -248,7 +249,11 @@ class StreamLoop(ConnectedLoop):
         if runner.failures:
             self._results.commit_done(runner)
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
+        was_notified, runner.notified = runner.notified, False
         claimed = claims and self._claimer.claim(runner)
+        # More entries may follow without a notification, unless this claim answered a producer that announces each one.
+        if claimed and (not was_notified or self._probed_at < runner.fast_poll_until):
+            self._shared.next_probe = min(self._shared.next_probe, time.monotonic() + PAUSE_AFTER_CLAIM_SECONDS)
         if runner.done and not (claims and runner.may_have_work and runner.capacity):
             self._results.commit_done(runner)
         runner.failures = 0
@@ -316,10 +321,17 @@ class StreamLoop(ConnectedLoop):
 
     def _read_notifications(self) -> None:
         while self._notifications:
-            stream = self._notifications.popleft()
+            stream, keep_polling = self._notifications.popleft()
             for runner in self._runners:
-                if runner.group is not None and runner.group.stream == stream and not (runner.paused or runner.refused):
+                if runner.group is None or runner.group.stream != stream or runner.paused or runner.refused:
+                    continue
+                if keep_polling:
                     runner.fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
+                elif runner.consumer.route_to is None:  # A routing group needs a probe after each of its transactions.
+                    runner.notified = True
+                if not keep_polling and runner.may_claim_without_probe:
+                    runner.may_have_work = True
+                else:
                     self._shared.next_probe = 0.0
 
     # --- probing ----------------------------------------------------------------------------------------

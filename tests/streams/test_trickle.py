@@ -1,0 +1,121 @@
+"""What a worker sends for occasional stream entries, and that claiming without a probe skips nothing."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus.streams import groups, logs
+from django_pgbus.streams.consuming import leases
+from django_pgbus.worker.loops import stream_state
+from tests.line import long_server_uptime  # noqa: F401
+from tests.sessions import execute, sessions, until
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries
+from tests.streams.producing import append, cursor, followed
+
+pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
+
+seen: list[int] = []
+
+
+def takes(entry):
+    seen.append(entry.position)
+
+
+@pytest.fixture
+def stream():
+    seen.clear()
+    with empty_registries():
+        logs.forget()
+        yield a_stream(entries=1)
+        logs.forget()
+
+
+@pytest.fixture
+def worker(stream, monkeypatch):
+    """A stream loop that has handled the first entry and has no timer due."""
+    monkeypatch.setattr(stream_state, "PROGRESS_WRITE_SECONDS", 3600.0)
+    with followed(a_group(takes)) as worker:
+        worker.until_handled(1)
+        worker.steps()
+        yield worker
+
+
+@pytest.fixture
+def sent(worker, monkeypatch):
+    """The probes, claims and commits of the worker from now on."""
+    calls = []
+
+    def record(module, name):
+        original = getattr(module, name)
+        monkeypatch.setattr(module, name, lambda *args, **kwargs: calls.append(name) or original(*args, **kwargs))
+
+    record(groups, "probe")
+    record(leases, "claim")
+    record(leases, "commit")
+    return calls
+
+
+def notify(worker, stream, *, keep_polling=False):
+    """Deliver a notification and run the loop until the handler is idle. Return the seconds that it would wait next."""
+    worker.follower.on_notifications([stream.id()], keep_polling=keep_polling)
+    waits = []
+
+    def is_idle():
+        waits.append(worker.session.do(worker.follower.step))
+        return waits[-1] > 0 and not worker.runner.held() and not worker.runner.busy
+
+    until(is_idle)
+    return waits[-1]
+
+
+def test_an_announced_entry_costs_one_claim_and_one_commit(worker, stream, sent):
+    for _ in range(3):
+        append(stream)
+        assert notify(worker, stream) > 30
+    assert seen == [1, 2, 3, 4]
+    assert sent == ["claim", "commit"] * 3
+
+
+def test_the_notification_of_a_busy_producer_starts_polling(worker, stream, sent):
+    append(stream)
+    notify(worker, stream, keep_polling=True)
+    assert sent[0] == "probe"
+    assert worker.runner.fast_poll_until > 0
+
+
+def test_a_worker_that_lost_an_entry_to_another_probes_before_its_next_claim(worker, stream, sent):
+    append(stream)
+    assert Claimer().poll() == [2]
+    notify(worker, stream)
+    sent.clear()
+    append(stream)
+    notify(worker, stream)
+    assert sent[:2] == ["probe", "claim"]
+    assert seen == [1, 3]
+
+
+def test_a_claim_without_a_probe_waits_for_an_uncommitted_entry(worker, stream):
+    with sessions() as slow:
+        slow.open()
+        slow.do(append, stream)
+        append(stream)
+        assert notify(worker, stream) < 1, "the worker keeps checking the gap"
+        assert (seen, cursor()[0]) == ([1], 1)
+        slow.commit()
+    notify(worker, stream)
+    assert seen == [1, 2, 3]
+
+
+def test_a_claim_without_a_probe_respects_a_pause(worker, stream):
+    groups.pause("ledger", "totals")
+    append(stream)
+    notify(worker, stream)
+    assert (seen, worker.runner.paused) == ([1], True)
+
+
+def test_a_claim_without_a_probe_halts_if_the_cursor_is_from_another_cluster(worker, stream):
+    execute("UPDATE pgbus_stream_cursors SET epoch = 'other'")
+    append(stream)
+    notify(worker, stream)
+    assert seen == [1]
+    assert worker.runner.refused
