@@ -38,21 +38,25 @@ class Bench:
     rows: int
     seconds: float | None
     peers: tuple[str, ...]
-    parts: tuple[str, ...] = ()  # of `streams`; empty means all
+    parts: tuple[str, ...] = ()  # of `everyday` or `streams`; empty means the default
     versions: dict[str, str] = field(default_factory=dict)
     redis: Redis = field(default_factory=Redis)
     failed: dict[str, str] = field(default_factory=dict)  # peers that could not be measured, and why
     calm: float = 0.0  # minutes to wait for it, before each run
     noise: list[float] = field(default_factory=list)  # of each run: the share of the processors that others used
 
-    def each_run(self) -> Iterator[int]:
-        """Yield the number of each run; where calm was asked for, more until there are as many in calm."""
+    def each_run(self, *servers: int) -> Iterator[int]:
+        """
+        Yield the number of each run. With `--calm`, go on until enough runs were undisturbed.
+
+        `servers` are the pids of further servers that belong to the benchmark, so that their CPU time is not noise.
+        """
         for number in range(self.runs * (MOST_TRIES if self.calm else 1)):
             if self.calm and sum(noise <= MUCH for noise in self.noise) >= self.runs:
                 return
             self._wait_for_calm()
             print(f"{self.name}: run {number + 1} of {self.runs}", file=sys.stderr, end="", flush=True)
-            with Noise(self.server.process) as noise:
+            with Noise(self.server.process, *servers) as noise:
                 yield number
             self.noise.append(noise.share)
             print(f", others used {noise.share:.1%} of the processors", file=sys.stderr, flush=True)

@@ -4,8 +4,8 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
-BENCH is jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates, batch,
-events, storm, budget or all.
+BENCH is everyday, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
+batch, events, storm, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.
@@ -41,6 +41,7 @@ BUSY: Final = 1.0
 
 def main(arguments: list[str] | None = None) -> int:
     asked = parser().parse_args(arguments)
+    asked.runs = asked.runs or (3 if asked.bench == "everyday" else 5)
     peers = systems.names(asked.peers)
     place = Path(asked.json) if asked.json not in (None, "-") else None
     whole = asked.bench == "all"
@@ -49,7 +50,7 @@ def main(arguments: list[str] | None = None) -> int:
     if asked.resume:
         chosen = tuple(name for name in chosen if name not in record.parts or name in record.failed)
     here = [name for name in peers if systems.peer(name)]
-    if missing := [name for name in peers if name not in here]:
+    if (missing := [name for name in peers if name not in here]) and asked.bench != "everyday":
         print(f"Not beside us, for want of a venv in BENCH_PEERS or of Redis: {', '.join(missing)}.", file=sys.stderr)
     if (load := machine.load()) >= BUSY:
         print(f"The load is {load} before anything has begun: do not quote these figures.", file=sys.stderr)
@@ -115,14 +116,14 @@ def parser() -> argparse.ArgumentParser:
     )
     made.add_argument("--only", metavar="NAMES", help="with `all`: run only these and keep the other saved results")
     made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
-    made.add_argument("--runs", type=int, default=5, help="number of runs; the median is reported")
+    made.add_argument("--runs", type=int, help="number of runs (default 5, or 3 for everyday); the median is reported")
     made.add_argument(
         "--jobs", type=int, help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules)"
     )
     made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
     made.add_argument("--seconds", type=float, help="duration of a run, for timed benchmarks")
     made.add_argument(
-        "--parts", default="", metavar="NAMES", help="with `streams`: run only these parts (see cases/streams.py)"
+        "--parts", default="", metavar="NAMES", help="with `everyday` or `streams`: run only these parts (see cases/)"
     )
     made.add_argument(
         "--calm",

@@ -125,6 +125,8 @@ class Installation:
         Jobs are flowing at both ends of that window, so work that is deferred past its end is offset by work from before
         its start. That includes the transaction counts, which each session reports up to a second late.
         """
+        # Report the benchmark's own earlier transactions now, so that they are not counted in the window.
+        self._database.execute("SELECT pg_stat_force_next_flush()")
         generator, begin = random.Random(seed), time.time() + warm_up
         times = [begin - generator.uniform(0, warm_up) for _ in range(round(rate * warm_up))]
         times += [begin + generator.uniform(0, seconds) for _ in range(round(rate * seconds))]

@@ -30,6 +30,8 @@ elif KIND == "celery":
     from celery import Celery
 
     app = Celery("everyday", broker=settings.EVERYDAY["broker"])
+    if settings.DATABASES["default"]["CONN_MAX_AGE"]:
+        app.conf.CELERY_DB_REUSE_MAX = 1_000_000  # Celery otherwise closes the connection after every task.
     send = app.task(name="insert_row")(insert_row).delay
 
 elif KIND == "event":

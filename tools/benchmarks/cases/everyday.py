@@ -1,0 +1,145 @@
+"""
+everyday: what a job costs when jobs trickle in and each inserts one row through the ORM.
+
+The parts, for `--parts` (all but `kinds` run by default):
+
+    default      20 and 100 jobs a second with Django's default CONN_MAX_AGE=0: pgbus and django-ox
+    persistent   the same with CONN_MAX_AGE=600; these systems are named NAME_kept
+    peers        adds the other peers to both, for half as long and only at 20 a second
+    drain        jobs a second from a backlog of `--jobs`, with persistent connections
+    kinds        20 a second for a task, an async task, an event, a limited job and a stream entry
+
+The bare LISTEN loop runs in every part. All workers stay up and the systems take turns, so only one has jobs at a time. A
+turn lasts `--seconds` at 20 jobs a second and half as long at 100. Figures are named SYSTEM_RATE_FIGURE.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from tools.benchmarks import machine
+from tools.benchmarks.bench import Bench
+from tools.benchmarks.everyday.installation import POSTGRES, Installation, running
+from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS, Queue, installed_peers
+from tools.benchmarks.figures import median_ratio, rounded
+from tools.benchmarks.report import Report
+
+DEFAULT_PARTS: Final = ("default", "persistent", "peers", "drain")
+PARTS: Final = (*DEFAULT_PARTS, "kinds")
+SECONDS: Final = 4.0
+WARM_UP_SECONDS: Final = 1.0  # no shorter than the peers' poll intervals
+BACKLOG: Final = 3000
+DRAIN_SECONDS: Final = 1.5
+CONN_MAX_AGE: Final = 600
+SLOW, FAST = 20, 100  # jobs a second
+
+
+@dataclass(frozen=True)
+class Entrant:
+    """An installation and the measurements it takes part in."""
+
+    installation: Installation
+    turns: dict[int, float]  # seconds at each rate
+    drains: bool = False
+
+
+def run(bench: Bench) -> Report:
+    parts = bench.parts or DEFAULT_PARTS
+    if unknown := set(parts) - set(PARTS):
+        raise SystemExit(f"Unknown part of `everyday`: {', '.join(sorted(unknown))}. The parts are {', '.join(PARTS)}.")
+    seconds, backlog = bench.seconds or SECONDS, bench.jobs or BACKLOG
+    peers, versions = installed_peers()
+    for name, version in versions.items():
+        print(f"{name} {version}", file=sys.stderr)
+    entrants = list(choose(parts, peers, seconds))
+    failed: dict[str, str] = {}
+    runs: list[dict[str, Any]] = []
+    with running([entrant.installation for entrant in entrants]):
+        servers = [pid for entrant in entrants for pid in entrant.installation.servers]
+        for number in bench.each_run(*servers):
+            runs.append({})
+            for rate in (SLOW, FAST):
+                for entrant in entrants:
+                    if rate in entrant.turns and entrant.installation.name not in failed:
+                        with recording_failure(entrant.installation, failed):
+                            runs[-1] |= trickle(entrant, rate, seed=number)
+        runs = bench.in_calm(runs)
+        for entrant in entrants:
+            entrant.installation.kill_worker()
+        for figures in runs:
+            for one in (entrant.installation for entrant in entrants if entrant.drains):
+                if one.name not in failed:
+                    with recording_failure(one, failed):
+                        figures[f"{one.name}_drain"] = rounded(one.drain(backlog, DRAIN_SECONDS), 0)
+    settings = {"parts": parts, "seconds": seconds, "backlog": backlog, "runs": bench.runs, **machine.describe()}
+    settings |= {"others_used": bench.noise, "versions": versions, "postgres": POSTGRES}
+    return Report(
+        bench=bench.name,
+        settings=settings | ({"failed": failed} if failed else {}),
+        runs=runs,
+        ratios=ratios(runs, peers),
+    )
+
+
+def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterator[Entrant]:
+    """Yield the installations that the parts need. Those that are compared with each other are adjacent."""
+    full = {SLOW: seconds, FAST: seconds / 2}
+    main = [PGBUS, *(peer for peer in peers if peer.name == "ox")]
+    others = [peer for peer in peers if peer not in main and "peers" in parts]
+    default, persistent, drains = (part in parts for part in ("default", "persistent", "drain"))
+
+    def kept(queue: Queue, turns: dict[int, float]) -> Entrant:
+        return Entrant(Installation(f"{queue.name}_kept", queue, CONN_MAX_AGE), turns if persistent else {}, drains)
+
+    if default:
+        yield from (Entrant(Installation(queue.name, queue), full) for queue in reversed(main))
+    bare_turns = full if default or persistent else {SLOW: seconds} if "kinds" in parts else {}
+    yield Entrant(Installation(BARE.name, BARE), bare_turns, drains)
+    if persistent or drains:
+        yield from (kept(queue, full) for queue in main)
+        yield from (kept(queue, {SLOW: seconds / 2}) for queue in others)
+    if default:
+        yield from (Entrant(Installation(queue.name, queue), {SLOW: seconds / 2}) for queue in others)
+    if "kinds" in parts:
+        yield from (Entrant(Installation(kind, replace(PGBUS, kind=kind)), {SLOW: seconds}) for kind in KINDS)
+
+
+def trickle(entrant: Entrant, rate: int, seed: int) -> dict[str, float]:
+    seconds = entrant.turns[rate]
+    figures = entrant.installation.trickle(rate, seconds, min(WARM_UP_SECONDS, seconds), seed).figures
+    return {f"{entrant.installation.name}_{rate}_{name}": rounded(value) for name, value in figures.items()}
+
+
+@contextlib.contextmanager
+def recording_failure(installation: Installation, failed: dict[str, str]) -> Iterator[None]:
+    """Record a peer's failure in `failed` and go on without it. A failure of pgbus or the bare loop is raised."""
+    try:
+        yield
+    except (RuntimeError, subprocess.SubprocessError) as error:
+        if not installation.queue.distribution:
+            raise
+        failed[installation.name] = str(error)[:2000]
+        print(f"\n{error}", file=sys.stderr, flush=True)
+        installation.kill_worker()
+
+
+def ratios(runs: list[dict[str, Any]], peers: list[Queue]) -> dict[str, float | None]:
+    """Return the median of each ratio within a run, for those that were measured."""
+    pairs = [("pgbus", "bare"), ("pgbus", "ox"), ("pgbus_kept", "bare"), ("pgbus_kept", "ox_kept")]
+    pairs += [(kind, "bare") for kind in KINDS]
+    found = {
+        f"{ours}_{rate}_{name}_vs_{theirs}": median_ratio(runs, f"{ours}_{rate}_{figure}", f"{theirs}_{rate}_{figure}")
+        for name, figure in (("cpu", "cpu_ms"), ("wait", "wait_p50_ms"))
+        for ours, theirs in pairs
+        for rate in (SLOW, FAST)
+        if name == "cpu" or theirs == "bare"
+    }
+    backends = [f"{peer.name}_kept_drain" for peer in peers if peer.backend]
+    with_best = [run | {"best": max((run.get(name, 0) for name in backends), default=0)} for run in runs]
+    found["drain_vs_best_tasks_backend"] = median_ratio(with_best, "pgbus_kept_drain", "best")
+    return {name: ratio for name, ratio in found.items() if ratio is not None}
