@@ -71,6 +71,17 @@ def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs)
 
 @pytest.mark.processes
 @pytest.mark.timeout(300)
+def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_programs):
+    options = ("--runs=1", "--seconds=0.3", "--parts=default", "--json")
+    result = json.loads(dev("bench", "everyday", *options, BENCH_PEERS="").splitlines()[-1])
+    for system in ("pgbus", "bare"):
+        assert min(result["median"][f"{system}_{name}"] for name in ("20_worker_ms", "100_server_ms")) > 0
+    assert result["ratios"]["pgbus_20_cpu_vs_bare"] > 0
+    assert {version.partition(":")[0] for version in result["settings"]["versions"].values()} == {"skipped"}
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
 def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     faults = ("kill_child", "drop", "end_pgbus_sessions")
     result = dev_json("chaos", "--minutes=0.12", "--every=1.5", f"--only={','.join(faults)}", f"--seed={SEED}")
@@ -87,7 +98,7 @@ def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_soak_loses_and_repeats_no_job(postgres_programs, tmp_path):
-    result = dev_json("soak", "--minutes=0.05", "--rate=60", f"--out={tmp_path}")
+    result = dev_json("soak", "--minutes=0.05", "--rate=60", "--control", f"--out={tmp_path}")
     assert result["faults"] == []
     assert set(result["books"]["sent"]) >= {"plain", "async", "event", "stream entry", "limited"}
     series = {(one["group"], one["name"]) for one in result["series"]}

@@ -29,7 +29,7 @@ class Books:
         self.runs: Counter[str] = Counter()  # expected ones, by kind
         self.unexpected: list[tuple[int, int]] = []  # (number, part) that ran once too often
         self.behind: list[tuple[float, float]] = []  # (when, by how much) a producer was behind its instants
-        # key -> [kind, runs that are due, committed, run after]
+        # key -> [kind, runs that are due, sent, run after]
         self._open: dict[int, list[float]] = {}
         self.waits: dict[str, list[tuple[float, float]]] = defaultdict(list)  # (when it began, seconds)
 
@@ -40,7 +40,7 @@ class Books:
             if record.outcome == Outcome.SENT:
                 self.sent[kind.name] += 1
                 self.jobs += kind.jobs
-                self.behind.append((record.committed, record.committed - record.due))
+                self.behind.append((record.sent, record.sent - record.due))
                 for number in range(record.number, record.number + (MEMBERS if record.kind == BATCH else 1)):
                     for part, runs in enumerate(kind.parts):
                         self._expect(number, part, record, runs)
@@ -55,7 +55,7 @@ class Books:
 
     def _expect(self, number: int, part: int, record: Sent, runs: int) -> None:
         if runs:
-            self._open[number * PARTS + part] = [record.kind, runs, record.committed, record.run_after]
+            self._open[number * PARTS + part] = [record.kind, runs, record.sent, record.run_after]
 
     def settle(self, runs: Iterable[tuple[int, int, float]]) -> None:
         """Enter (number, part, when it began) of runs; each was sent before, and entered."""

@@ -31,6 +31,9 @@ from tools.soak.workload import KINDS, MEMBERS, Outcome, Schedule, Sent  # noqa:
 
 THREADS: Final = 8
 KEYS: Final = 200
+# The share of actions sent in a transaction that also updates a row. Each costs three more round trips.
+ATOMIC_SHARE: Final = 0.2
+ALWAYS_ATOMIC: Final = ("undone", "batch")
 LONGEST_DELAY: Final = float(os.environ["SOAK_LONGEST_DELAY"])
 
 
@@ -54,28 +57,21 @@ def _produce(schedule: Any, begin: float, file: Any) -> None:
     while (action := schedule.take()) is not None:
         due = begin + action.due
         time.sleep(max(0.0, due - time.time()))
-        outcome, committed, run_after = _send(KINDS[action.kind].name, action.number, action.chance)
-        file.write(Sent(action.number, action.kind, outcome, due, committed, run_after).packed())
+        outcome, sent, run_after = _send(KINDS[action.kind].name, action.number, action.chance)
+        file.write(Sent(action.number, action.kind, outcome, due, sent, run_after).packed())
         close_old_connections()  # as at the end of a request
     connections.close_all()
 
 
 def _send(name: str, number: int, chance: Any) -> tuple[Outcome, float, float]:
-    """
-    Send in a transaction, as a view does under ATOMIC_REQUESTS.
-
-    Returns the outcome, when it was committed, and when it is to run (0: at once).
-    """
-    committed = run_after = 0.0
-
-    def note() -> None:
-        nonlocal committed
-        committed = time.time()
-
+    """Send one action. Return the outcome, when it was sent, and when it is to run (0: at once)."""
+    sent = time.time()
     try:
-        with transaction.atomic():
-            transaction.on_commit(note)  # the first: what pgbus does after the commit comes later
-            sell(chance.randint(1, ARTICLES))
+        if name in ALWAYS_ATOMIC or chance.random() < ATOMIC_SHARE:
+            with transaction.atomic():  # as a view does under ATOMIC_REQUESTS
+                sell(chance.randint(1, ARTICLES))
+                run_after = SENDERS[name](number, chance)
+        else:
             run_after = SENDERS[name](number, chance)
     except JobNotUnique:
         return Outcome.REFUSED, 0.0, 0.0
@@ -84,7 +80,7 @@ def _send(name: str, number: int, chance: Any) -> tuple[Outcome, float, float]:
     except Exception as error:
         print(f"{name} {number}: {error!r}", file=sys.stderr, flush=True)
         return Outcome.BROKEN, 0.0, 0.0
-    return Outcome.SENT, committed, run_after
+    return Outcome.SENT, sent, run_after
 
 
 # --- what is sent -----------------------------------------------------------------------------------

@@ -10,11 +10,10 @@ from typing import Any, Final
 
 from tools.benchmarks.figures import percentile
 from tools.soak.series import WAIT_NAMES, Series, all_of
-from tools.soak.verdict import TOLERANCE, WARM_UP, Verdict, Word, correlated, judged
+from tools.soak.verdict import WARM_UP, Verdict, Word, correlated, judged
 from tools.soak.workload import KINDS
 
-# Creating or dropping a partition names it, so each partition adds statement texts to pg_stat_statements.
-EXPECTED_TO_GROW: Final = frozenset({"throughput: different statements that name a partition"})
+MUST_NOT_GROW: Final = ("memory", "connections")  # groups of series
 
 
 def shape(seconds: Sequence[float]) -> list[float]:
@@ -86,11 +85,15 @@ class Report:
         return [(series, verdict) for series, verdict in self.verdicts if series.judged and verdict.word == word]
 
     @property
+    def growing(self) -> list[str]:
+        """Return the names of the growing series that fail the run."""
+        growing = (series for series, _ in self.those(Word.GROWING))
+        return [f"{series.group}: {series.name}" for series in growing if series.group in MUST_NOT_GROW]
+
+    @property
     def is_good(self) -> bool:
-        """Return whether nothing was lost or doubled, nothing grows but what must, and no wait has become longer."""
-        growing = {f"{series.group}: {series.name}" for series, _ in self.those(Word.GROWING)}
-        slower = any(row["low"] > TOLERANCE for row in self.found.get("control", {}).get("rows", ()))
-        return not (self.faults or growing - EXPECTED_TO_GROW or slower)
+        """Return whether every job ran as often as expected, and neither memory nor connections grew."""
+        return not (self.faults or self.growing)
 
     def summary(self) -> dict[str, Any]:
         """Return all that is known but the samples, as plain values."""
@@ -98,6 +101,7 @@ class Report:
         return {
             **{name: value for name, value in self.found.items() if name not in ("samples", "waits")},
             "faults": self.faults,
+            "growing": self.growing,
             "others_used": self.others_used,
             "series": [
                 {"group": series.group, "name": series.name, "unit": series.unit, "judged": series.judged}
@@ -109,7 +113,7 @@ class Report:
 
     def text(self) -> str:
         """Return it for people."""
-        lines = [f"{'':44} {'level':>12} {'in an hour':>12} {'%':>8}   verdict"]
+        lines = [f"{'':60} {'median':>10} {'change':>10} {'':7} {'%':>8}   verdict"]
         for series, verdict in self.verdicts:
             percent = "" if verdict.percent is None else f"{verdict.percent:+8.1f}"
             lines.append(
@@ -118,6 +122,10 @@ class Report:
             )
         lines += self._control_lines()
         lines += [f"FAULT {fault}" for fault in self.faults] or ["Nothing lost, nothing doubled, nothing left."]
+        if self.those(Word.SHORT) and not self.those(Word.FLAT):
+            lines.append("The run was too short to judge growth.")
+        else:
+            lines += [f"GROWING {name}" for name in self.growing] or ["Memory and connections did not grow."]
         if "books" in self.found:
             lines.append(json.dumps(self.found["books"]))
         return "\n".join(lines)

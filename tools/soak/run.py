@@ -1,12 +1,12 @@
 """
-Run a steady mix of jobs for an hour and report whether anything grows.
+Run a steady mix of jobs for 15 minutes and report whether anything is lost or grows.
 
-    python3 dev.py soak [--hours 1 | --minutes N] [--rate 300] [--seed 1] [--out FOLDER] [--json]
+    python3 dev.py soak [--minutes 15 | --hours N] [--rate 300] [--seed 1] [--control] [--out FOLDER] [--json]
     python3 dev.py soak --again FOLDER/soak.json.gz
 
 The run starts a durable PostgreSQL, two `runworker` and a producer process, and takes a sample every ten seconds. FOLDER
-gets the samples, the verdicts and the logs. The exit code is 1 if a job was lost or ran too often, if a series grows for
-no known reason, or if jobs wait longer than in a new installation started beside the used one.
+gets the samples, the verdicts and the logs. The exit code is 1 if a job was lost or ran too often, or if memory or
+connections grow. Waiting times and all other series are only reported.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import json
+import math
 import os
 import secrets
 import shutil
@@ -35,6 +36,7 @@ from tools.soak import control, processes
 from tools.soak.books import Books
 from tools.soak.project.tables import CREATE, PARTS
 from tools.soak.report import Report, read, shape
+from tools.soak.run_log import RunLog
 from tools.soak.samples import TOP, Observer
 from tools.soak.workload import RECORD, SHARE_OF_STREAM, Sent
 
@@ -65,6 +67,7 @@ class Plan:
     seconds: float
     rate: float
     seed: int
+    control: bool = False
 
     @property
     def retention(self) -> float:
@@ -74,7 +77,7 @@ class Plan:
     @property
     def longest_delay(self) -> float:
         """Return the longest delay of a delayed job."""
-        return min(120.0, max(3.0, self.seconds / 6))
+        return min(120.0, max(3.0, self.seconds / 30))
 
     @property
     def partition(self) -> int:
@@ -89,21 +92,22 @@ def main(arguments: Sequence[str] | None = None) -> int:
     )
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--hours", type=float)
-    length.add_argument("--minutes", type=float)
+    length.add_argument("--minutes", type=float, default=15.0)
     parser.add_argument("--rate", type=float, default=300.0, help="jobs a second")
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--control", action="store_true", help="afterwards, compare waits with a new installation")
     parser.add_argument("--out", type=Path, help="folder for samples and logs (default: tools/soak/runs/DATE)")
     parser.add_argument("--json", action="store_true", help="print the verdicts as one JSON document")
     parser.add_argument("--again", type=Path, metavar="FILE", help="report on the soak.json.gz of an earlier run")
     options = parser.parse_args(arguments)
-    seconds = options.minutes * 60 if options.minutes else (options.hours or 1.0) * 3600
+    seconds = options.hours * 3600 if options.hours else options.minutes * 60
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # what was started is ended, too
     if options.again:
         report = Report(read(options.again))
     else:
         out = options.out or Path(__file__).parent / "runs" / time.strftime("%Y-%m-%d-%H%M")
         out.mkdir(parents=True, exist_ok=True)
-        with running(Plan(seconds, options.rate, options.seed), out) as soak:
+        with running(Plan(seconds, options.rate, options.seed, options.control), out) as soak:
             soak.run()
         report = Report(soak.found)
     print(json.dumps(report.summary()) if options.json else report.text())
@@ -136,6 +140,7 @@ class Soak:
         self._sent = folder / "sent"
         self._sent.touch()  # who sends may take its time to start
         self._read = 0
+        self._run_log = RunLog(folder / "runs")
         self._started: list[subprocess.Popen[bytes]] = []
         self._supervisors: list[subprocess.Popen[bytes]] = []
         self._taken = 0  # the last minute whose runs are in the books
@@ -156,9 +161,9 @@ class Soak:
         self._shape_waits(time.time() + EVERY)
         code = self._producers.returncode
         try:
-            if not self.books.left:  # The numbers of jobs begin anew.
+            if self.plan.control and not self.books.left:  # The numbers of jobs begin anew.
                 self._run_beside_a_new_one()
-        finally:  # A control that fails must not cost the hour.
+        finally:  # Keep the run's results even if the control fails.
             self._close_books(code or self._producers.returncode)
             Report(self.found).write(self.out)
 
@@ -241,6 +246,7 @@ class Soak:
             "SOAK_RETENTION": str(self.plan.retention),
             "SOAK_PARTITION": str(self.plan.partition),
             "SOAK_LONGEST_DELAY": str(self.plan.longest_delay),
+            "SOAK_RUN_LOG": str(self._run_log.path),
             "SOAK_ROLE": role,
         }
 
@@ -304,12 +310,14 @@ class Soak:
         raw = raw[: len(raw) // RECORD.size * RECORD.size]
         self._read += len(raw)
         self.books.enter(Sent.unpacked(raw))
+        self.books.settle(self._run_log.take(time.time() - LATE))
         while time.time() > (self._taken + 2) * 60 + LATE:
             self._taken += 1
             self.books.settle(self.observer.take(self._taken % PARTS))
 
     def _enter_all(self) -> None:
         self.enter()
+        self.books.settle(self._run_log.take(math.inf))
         for part in range(PARTS):
             self.books.settle(self.observer.take(part))
 

@@ -11,20 +11,21 @@ from typing import Any, Final
 Sample = dict[str, Any]
 Points = list[tuple[float, float]]
 MINUTE: Final = 60.0
+FEW_CONNECTIONS: Final = 2  # Job threads open and close connections as the load varies.
 WAITS: Final = ("p50", "p95", "p99", "max")
 WAIT_NAMES: Final = {
-    "start": "commit to start, jobs due at once",
+    "start": "enqueue to start, jobs due at once",
     "late": "lateness of delayed jobs",
-    "limited": "commit to start, limited jobs",
-    "stream": "commit to handled, stream entries",
-    "batch": "commit to start, members of batches",
+    "limited": "enqueue to start, limited jobs",
+    "stream": "append to handled, stream entries",
+    "batch": "enqueue to start, members of batches",
     "behind": "producer behind its instant",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One series: where it belongs, its name and unit, its points, and the change in an hour that is nothing."""
+    """One series: where it belongs, its name and unit, its points, and the largest change that is negligible."""
 
     group: str
     name: str
@@ -94,10 +95,17 @@ def _handles(samples: list[Sample]) -> Iterator[Series]:
             name or "(no name)",
             "",
             _plain(samples, lambda sample: sample["sessions"].get(name, 0)),  # noqa: B023
+            small=FEW_CONNECTIONS,
         )
-    yield Series("connections", "all", "", _plain(samples, lambda sample: sum(sample["sessions"].values())))
     yield Series(
         "connections",
+        "all",
+        "",
+        _plain(samples, lambda sample: sum(sample["sessions"].values())),
+        small=FEW_CONNECTIONS,
+    )
+    yield Series(
+        "transactions",
         "longest transaction",
         "s",
         _plain(samples, lambda s: s["whole"]["longest_transaction"]),
@@ -170,6 +178,7 @@ def _work(samples: list[Sample]) -> Iterator[Series]:
     yield Series("processor", "PostgreSQL", "cores", _rate(samples, lambda sample: sample["server"]["cpu"]))
     yield Series("processor", "workers", "cores", _rate(samples, _cpu_of("worker", "supervisor")))
     yield Series("processor", "producers", "cores", _rate(samples, _cpu_of("producers")))
+    yield Series("processor", "observer", "cores", _rate(samples, _cpu_of("observer")), judged=False)
     yield Series("processor", "whole machine", "cores", _rate(samples, lambda s: s["machine"]["used"]), judged=False)
     yield Series("processor", "yardstick", "ms", _plain(samples, lambda s: s.get("yardstick")), judged=False)
     for name in _names(samples, "lag"):

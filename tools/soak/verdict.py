@@ -1,5 +1,5 @@
 """
-Whether a series is flat: the slope through the medians of windows, in percent of its level in an hour.
+Whether a series is flat: the slope through the medians of windows, as a change between the warm-up and the end.
 
 A single point says nothing: tables grow until a purge, and dead tuples until a vacuum. So each window is longer than what
 comes and goes in it, and its median is one point. The line is Theil and Sen's, the median of all slopes between two points:
@@ -18,10 +18,9 @@ from typing import Final
 
 from tools.soak.series import thinned
 
-HOUR: Final = 3600.0
 WINDOWS: Final = 9
-SHORTEST: Final = 1200.0  # seconds after the warm-up: of less, no hour can be told
-TOLERANCE: Final = 5.0  # percent of the level in an hour
+SHORTEST: Final = 300.0  # seconds after the warm-up; a shorter series gets no verdict
+TOLERANCE: Final = 5.0  # percent of the level
 WARM_UP: Final = 0.25  # of the run
 Z: Final = 1.96
 
@@ -38,7 +37,7 @@ class Word(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """Where a series stands after the warm-up and where it goes, in an hour; percent of the level, None of a level of 0."""
+    """A series' median after the warm-up and its change from then to the end. Percentages of a median of 0 are None."""
 
     word: Word
     level: float
@@ -55,7 +54,7 @@ def judged(points: Points, *, warm_up: float, small: float = 0.0) -> Verdict | N
     """
     Return the verdict on (seconds, value) pairs from `warm_up` seconds on; None without any.
 
-    `small` is a change in an hour, in the unit of the series, that nobody would call growth, whatever the percentage.
+    `small` is a change, in the unit of the series, that nobody would call growth, whatever the percentage.
     """
     kept = [(at, value) for at, value in points if at >= warm_up]
     if not kept:
@@ -63,10 +62,11 @@ def judged(points: Points, *, warm_up: float, small: float = 0.0) -> Verdict | N
     level = median(value for _, value in kept)
     middles = windowed(kept)
     slope, low, high = sloped(middles)
-    change = slope * HOUR
-    scale = 100 * HOUR / abs(level) if level else None
+    span = kept[-1][0] - kept[0][0]
+    change = slope * span
+    scale = 100 * span / abs(level) if level and span else None
     percent, *ends = [None if scale is None else one * scale for one in (slope, low, high)]
-    if kept[-1][0] - kept[0][0] < SHORTEST:
+    if span < SHORTEST:
         word = Word.SHORT
     elif abs(change) <= small or (percent is not None and abs(percent) <= TOLERANCE):
         word = Word.FLAT

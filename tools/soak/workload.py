@@ -57,7 +57,7 @@ class Sent(NamedTuple):
     kind: int
     outcome: int
     due: float  # when it was to be sent
-    committed: float
+    sent: float
     run_after: float  # 0: at once
 
     def packed(self) -> bytes:

@@ -8,6 +8,7 @@ from typing import Any
 
 from django_pgbus import Stream, consume, subscribe
 from tools.soak.project.tables import ran, ran_many
+from tools.soak.run_log import log_run
 
 LEDGER = Stream(
     "ledger",
@@ -18,13 +19,13 @@ LEDGER = Stream(
 
 @subscribe("orders.*", idempotent=True)
 def mail(event: Any) -> None:
-    ran(event.payload["number"], 0)
+    log_run(event.payload["number"], 0)
     time.sleep(0.005)
 
 
 @subscribe("orders.#", idempotent=True)
 def statistics(event: Any) -> None:
-    ran(event.payload["number"], 1)
+    log_run(event.payload["number"], 1)
 
 
 @subscribe("#.placed", idempotent=True, transactional=True)
@@ -39,4 +40,4 @@ def totals(entries: Any) -> None:
 
 @consume("ledger", group="each", key=lambda entry: entry.payload["account"])
 def each(entry: Any) -> None:
-    ran(entry.payload["number"], 1)
+    log_run(entry.payload["number"], 1)

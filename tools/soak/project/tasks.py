@@ -1,4 +1,8 @@
-"""The tasks of the soak. Each writes down that it began, and then takes a few milliseconds as if it asked a service."""
+"""
+The tasks of the soak. Each records its start, then sleeps for a few milliseconds as if it called a service.
+
+Plain and transactional tasks record it in the database, which keeps the job threads' connections in use.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +10,9 @@ import asyncio
 import time
 from typing import Any
 
-from asgiref.sync import sync_to_async
-
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
 from tools.soak.project.tables import ran, sell
+from tools.soak.run_log import log_run
 
 CALLBACK = 1  # the part that the end of a batch is
 
@@ -34,7 +37,7 @@ def plain(number: int, seconds: float) -> None:
 
 @task
 async def aplain(number: int, seconds: float) -> None:
-    await sync_to_async(ran)(number)
+    log_run(number)
     await asyncio.sleep(seconds)
 
 
@@ -48,14 +51,14 @@ def transactional(number: int, article: int) -> None:
 @ensures_uniqueness(key=key_of)
 @task
 def unique(number: int, key: str, seconds: float) -> None:
-    ran(number)
+    log_run(number)
     time.sleep(seconds)
 
 
 @limits_concurrency(to=2, key=key_of)
 @task
 def limited(number: int, key: str, seconds: float) -> None:
-    ran(number)
+    log_run(number)
     time.sleep(seconds)
 
 
@@ -63,13 +66,13 @@ def limited(number: int, key: str, seconds: float) -> None:
 @limits_concurrency(to=3, key=gateway_of)
 @task
 def limited_unique(number: int, key: str, seconds: float) -> None:
-    ran(number)
+    log_run(number)
     time.sleep(seconds)
 
 
 @task(takes_context=True, max_attempts=3, backoff=soon)
 def fails_once(context: Any, number: int, seconds: float) -> None:
-    ran(number)
+    log_run(number)
     time.sleep(seconds)
     if context.attempt == 1:
         raise ConnectionError("The service is away.")
@@ -77,17 +80,17 @@ def fails_once(context: Any, number: int, seconds: float) -> None:
 
 @task(max_attempts=2, backoff=soon)
 def never_succeeds(number: int, seconds: float) -> None:
-    ran(number)
+    log_run(number)
     time.sleep(seconds)
     raise ValueError("There is no such article.")
 
 
 @task
 def member(number: int, seconds: float) -> None:
-    ran(number)
+    log_run(number)
     time.sleep(seconds)
 
 
 @task
 def batch_ended(batch: dict[str, Any]) -> None:
-    ran(batch["properties"]["number"], CALLBACK)
+    log_run(batch["properties"]["number"], CALLBACK)
