@@ -23,6 +23,8 @@ COALESCE_SECONDS: Final = 0.050
 # enqueues jobs gets there after about a dozen.
 CALM_JOBS_PER_SECOND: Final = 200
 BURST_JOBS: Final = 10
+# A producer whose commits are further apart stays calm however busy the others are, since it would skip almost nothing.
+MAX_BUSY_PAUSE_SECONDS: Final = 2 * COALESCE_SECONDS
 MAX_KEYS: Final = 10_000
 
 
@@ -67,8 +69,7 @@ class Coalescer:
             traffic.committed_at, traffic.position = now, position
             if now < traffic.silent_until:
                 return Send.NOTHING
-            # A producer that commits rarely would skip nothing, however busy the others are.
-            return Send.BUSY if traffic.bucket > BURST_JOBS and pause < COALESCE_SECONDS else Send.CALM
+            return Send.BUSY if traffic.bucket > BURST_JOBS and pause < MAX_BUSY_PAUSE_SECONDS else Send.CALM
 
     def record_busy(self, key: Hashable, began: float) -> None:
         """Start skipping notifications. Call this once a busy one has been sent, with a time from before it was sent."""

@@ -34,9 +34,11 @@ def test_everyday_traffic_is_calm(rate, producers):
     assert simulate(rate, producers) == {Send.CALM: 5000}
 
 
-@pytest.mark.parametrize(("rate", "producers", "most"), [(500, 1, 250), (2000, 1, 70), (2000, 16, 750)])
+@pytest.mark.parametrize(
+    ("rate", "producers", "most"), [(500, 1, 250), (2000, 1, 70), (500, 16, 2250), (2000, 16, 750)]
+)
 def test_heavy_traffic_is_coalesced(rate, producers, most):
-    """Each of the 16 producers alone would be calm, with 125 jobs a second."""
+    """Each of the 16 producers alone would be calm, with at most 125 jobs a second."""
     counts = simulate(rate, producers)
     assert counts[Send.CALM] + counts[Send.BUSY] <= most
 
