@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import threading
 from pathlib import Path
 
@@ -32,10 +33,10 @@ def _publish_thread_names() -> None:
 
     def start_and_name(thread: threading.Thread) -> None:
         start(thread)
+        # Job threads are named after their worker, whose name starts with the host name.
+        name = "jobs" if socket.gethostname() in thread.name else thread.name.removeprefix("pgbus-")
         try:
-            Path(f"/proc/self/task/{thread.native_id}/comm").write_text(
-                thread.name.removeprefix("pgbus-").rpartition(":")[2][-15:]
-            )
+            Path(f"/proc/self/task/{thread.native_id}/comm").write_text(name[:15])
         except OSError:  # The thread has already ended.
             return
 
