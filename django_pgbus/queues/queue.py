@@ -11,6 +11,7 @@ from uuid import UUID
 
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.postgres.arrays import texts
+from django_pgbus.postgres.timestamps import microseconds_of_binary
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Token
 
@@ -52,7 +53,8 @@ def _name_problem(name: str) -> str | None:
 
 def send(queue: str, priority: int, task: str, backend: str, payload: str) -> tuple[int, int, int]:
     """Insert one ready job, and return (id, position, enqueued_at in microseconds since 1970)."""
-    return sql.SEND.tuples(queue=queue, priority=priority, task=task, backend=backend, payload=payload)[0]
+    [(id, position, at)] = sql.SEND.tuples(queue=queue, priority=priority, task=task, backend=backend, payload=payload)
+    return id, position, microseconds_of_binary(at)
 
 
 def send_many(
