@@ -20,6 +20,7 @@ import time
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Any, Final
 from uuid import UUID
 
@@ -148,8 +149,7 @@ class Claimer:
             worker=worker,
             lease=f"{lease} seconds",
         )
-        names = {level: level for level in levels}
-        claimed = []
+        by_level: dict[Level, tuple[Level, list[Delivery]]] = {level: (level, []) for level in levels}
         for row in rows:
             (
                 position,
@@ -172,18 +172,20 @@ class Claimer:
                 claimed_at,
                 server,
             ) = row
-            level = names[(queue, priority, suspect)]  # type: ignore[index]
-            self.floors[level].record_claim(began, position)
+            level, deliveries = by_level[(queue, priority, suspect)]  # type: ignore[index]
             # The arguments are positional because keywords cost a microsecond per job.
-            claimed.append(
+            deliveries.append(
                 Delivery(
                     position, id, level, delivery, attempts, task, backend, payload, errors, from_microseconds(at), began,
                     claimed_at, lease, constraints, batch, event, topic, server, began - waited, suspect,
                 )
             )  # fmt: skip
-        if len(claimed) > 1:
-            rank = {level: n for n, level in enumerate(levels)}
-            claimed.sort(key=lambda d: (rank[d.level], d.position))  # RETURNING yields rows in page order.
+        claimed = []
+        for level, deliveries in by_level.values():
+            if deliveries:
+                deliveries.sort(key=attrgetter("position"))  # RETURNING yields rows in page order.
+                self.floors[level].record_claim(began, deliveries[-1].position)
+                claimed += deliveries
         # Move the start of later scans forward, but only as far as this claim has read. A claim that returned `limit`
         # jobs stopped at the last of them, and did not read the later entries of `levels`.
         last = claimed[-1] if len(claimed) >= limit else None

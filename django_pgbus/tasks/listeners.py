@@ -19,7 +19,15 @@ from django.utils.log import RequireDebugTrue
 from django_pgbus.tasks.compat import task_enqueued, task_finished, task_signals, task_started
 
 _log: Final[logging.Logger] = task_signals.logger
-_LOGGING_FILE: Final = logging.Logger.getEffectiveLevel.__code__.co_filename
+
+
+def _if_unpatched(method: Any) -> Any:
+    """Return `method` if it is the logging module's original, else None. A wrapper can copy its name but not its code."""
+    logging_file = logging.Logger.getEffectiveLevel.__code__.co_filename
+    return method if type(method) is FunctionType and method.__code__.co_filename == logging_file else None
+
+
+_ORIGINAL_CALL_HANDLERS: Final = _if_unpatched(logging.Logger.callHandlers)
 
 
 def _django_receivers(signal: Signal) -> list[Any]:
@@ -52,25 +60,21 @@ def _is_written(level: int) -> bool:
     Django's default logging enables INFO, but its only handler for INFO requires DEBUG=True. Assume that the record is used
     if the logger has a filter, or if an error tracker has patched `callHandlers` to collect breadcrumbs.
     """
-    if _log.filters or not _is_unpatched(type(_log).callHandlers):
+    if _log.filters or type(_log).callHandlers is not _ORIGINAL_CALL_HANDLERS:
         return True
     logger: logging.Logger | None = _log
-    handlers = 0
+    handler = None
     while logger is not None:
         for handler in logger.handlers:
-            handlers += 1
             if level >= handler.level and (settings.DEBUG or not asks_for_debug(handler)):
                 return True
         logger = logger.parent if logger.propagate else None
-    return not handlers and logging.lastResort is not None and level >= logging.lastResort.level
+    return handler is None and logging.lastResort is not None and level >= logging.lastResort.level
 
 
 def asks_for_debug(handler: logging.Handler) -> bool:
     """Return whether the handler writes only when DEBUG is on."""
-    # map() is faster than a generator, and this runs for every job.
-    return RequireDebugTrue in map(type, handler.filters)
-
-
-def _is_unpatched(method: Any) -> bool:
-    """Return whether `method` is the logging module's original. A wrapper can copy its name but not its code object."""
-    return type(method) is FunctionType and method.__code__.co_filename == _LOGGING_FILE
+    for log_filter in handler.filters:  # noqa: SIM110  (faster than any(), and this runs twice per job)
+        if type(log_filter) is RequireDebugTrue:
+            return True
+    return False

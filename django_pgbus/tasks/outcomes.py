@@ -40,7 +40,7 @@ class Enqueued:
 
 
 # Not frozen, for speed: one instance is created per job, and a frozen dataclass takes over twice as long to create.
-@dataclass(slots=True, kw_only=True)
+@dataclass(slots=True)
 class Success:
     """A successful run. `result` is the encoded return value, `ran_for` is in seconds, `ended` is a monotonic time."""
 

@@ -102,16 +102,16 @@ class Executor:
             runnable = load(delivery)
         except BaseException as error:
             limit = options.max_attempts or get_settings().MAX_ATTEMPTS
-            if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
-                return exhausted
+            if delivery.attempts > limit:
+                return self._exhausted(delivery)
             return self._failed_before_call(
                 JobRun(self, delivery, Call(delivery, None, time.monotonic())), error, limit
             )
         if options is not NO_OPTIONS:
             runnable = runnable.for_options(options)
         limit = runnable.policy.max_attempts
-        if (exhausted := self._outcome_if_exhausted(delivery, limit)) is not None:
-            return exhausted
+        if delivery.attempts > limit:
+            return self._exhausted(delivery)
         call = Call(delivery, runnable, time.monotonic())
         run = JobRun(self, delivery, call)
         try:
@@ -120,9 +120,9 @@ class Executor:
                     return self.snooze_unstarted(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
-            # Raises if the stored uniqueness key or limit is unreadable. It was not enforced then, so the job must not
-            # run.
-            constraints.of(delivery.constraints)
+            if delivery.constraints is not None:
+                # Raises if the stored key or limit is unreadable. It was not enforced then, so the job must not run.
+                constraints.of(delivery.constraints)
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
         except BaseException as error:
@@ -160,7 +160,7 @@ class Executor:
             return ended
         now = time.monotonic()
         send_safely(runnable.send_succeeded, call, ended[0])
-        return Success(delivery=run.delivery, result=ended[1], ran_for=now - call.began, ended=now)
+        return Success(run.delivery, ended[1], now - call.began, now)
 
     def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
         """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""
@@ -429,10 +429,8 @@ class Executor:
             report_error(signals.RECEIVER, receiver_error)
             return backoff.default_delay(failures)
 
-    def _outcome_if_exhausted(self, delivery: Delivery, limit: int) -> DeadLettered | None:
-        """Return a dead-letter outcome if the job has already used all its attempts, otherwise None."""
-        if delivery.attempts <= limit:
-            return None
+    def _exhausted(self, delivery: Delivery) -> DeadLettered:
+        """Return the outcome of a job that had already used all its attempts when it was claimed."""
         lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
         with sentry.reported_once(lost, sentry.about_job(delivery)):
             send_safely(
