@@ -9,6 +9,7 @@ import uuid
 from datetime import UTC, datetime
 
 import pytest
+from asgiref.sync import SyncToAsync
 
 from django_pgbus import signals, task
 from django_pgbus.queues.message import Delivery, Level
@@ -80,6 +81,7 @@ def pool(outcomes):
     pool.executor = executor
     yield pool
     until(lambda: not asyncio.all_tasks(pool._loop))  # A run cleans up after it has reported its outcome.
+    SyncToAsync.single_thread_executor.submit(int).result(30)
     pool.stop()
     until(lambda: not pool._loop.is_running())
     pool._loop.close()

@@ -192,6 +192,17 @@ def test_a_timeout_of_zero_closes_the_session_when_the_thread_is_idle(run):
         assert run(lambda: pid() and connection.connection).closed
 
 
+@pytest.mark.django_db(transaction=True, databases=["default", "other"])
+def test_the_session_of_another_alias_is_kept_and_replaced_too(run_sync, clock, monkeypatch):
+    monkeypatch.setitem(connections.settings, "other", {**connections.settings["default"]})
+    with kept_sessions.keeping(LONG):
+        first = run_sync(lambda: (pid(), pid("other")))
+        assert run_sync(lambda: (pid(), pid("other"))) == first
+        kill(first[1])
+        assert run_sync(lambda: pid("other")) != first[1]
+        assert run_sync(pid) == first[0]
+
+
 def test_a_session_that_the_server_closed_is_replaced(run, clock):
     kill(first := run(pid))
     assert run(transaction.atomic(pid)) != first

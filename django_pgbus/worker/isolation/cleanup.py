@@ -105,7 +105,7 @@ def reset_thread(*, idle: bool, in_use: bool = False) -> None:
     not closed merely because of their age.
     """
     _end_job(idle=idle)
-    if idle:
+    if idle or in_use:
         _thread_connections.find()
     for connection in list(_thread_connections.found.values()):
         if connection.queries_log:
@@ -136,9 +136,8 @@ def reset_between_calls() -> None:
             _thread_connections.find()
 
 
-def find_connections() -> list[Any]:
-    """Refresh and return the cached list of this thread's database connections, as some may have been replaced."""
-    _thread_connections.find()
+def thread_connections() -> list[Any]:
+    """Return this thread's database connections as of their last lookup."""
     return list(_thread_connections.found.values())
 
 
@@ -163,8 +162,9 @@ def _forget_running_loop() -> None:
     asyncio._set_running_loop(None)
     # Django uses separate database connections while an event loop is running. Schedule the ones that the job opened
     # during that time for closing.
-    seen = list(_thread_connections.found.values())
-    for connection in set(seen) - set(find_connections()):
+    seen = thread_connections()
+    _thread_connections.find()
+    for connection in set(seen) - set(thread_connections()):
         helper_threads.retired.append(connection)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 from weakref import WeakSet
 
-from asgiref.sync import SyncToAsync, sync_to_async
+from asgiref.sync import SyncToAsync
 
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
@@ -19,7 +19,7 @@ from django_pgbus.tasks.execution import sync_calls
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions
-from django_pgbus.worker.isolation.cleanup import JobContext, find_connections, reset_thread
+from django_pgbus.worker.isolation.cleanup import JobContext, reset_thread, thread_connections
 
 CLEANUP_INTERVAL_SECONDS: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
 
@@ -169,8 +169,7 @@ class CoroutinePool:
         self._cache_timer = None
         if self._open_contexts:
             self._cache_timer = asyncio.get_running_loop().call_later(CLEANUP_INTERVAL_SECONDS, self._on_cache_timer)
-            with contextlib.suppress(RuntimeError):  # The interpreter is exiting.
-                SyncToAsync.single_thread_executor.submit(self._close_caches)
+            _call_in_sync_thread(self._close_caches)
 
     async def _wrapped(self, delivery: Delivery, prepared: Any, cell: int | None, job_context: JobContext) -> None:
         scope = self._scopes[delivery]
@@ -194,14 +193,12 @@ class CoroutinePool:
             if is_due or any(map(is_left_open, self._connections)):
                 self._cleaned_at = now
                 # Async code makes its sync ORM calls in asgiref's thread, so the cleanup must run there too.
-                with contextlib.suppress(Exception, asyncio.CancelledError):
-                    await sync_to_async(self._clean_up)()
+                _call_in_sync_thread(self._clean_up)
 
     def _clean_up(self) -> None:
         in_use = any(pool._tasks and not pool._stopped for pool in list(_pools))
-        find_connections()
         reset_thread(idle=not in_use, in_use=in_use)
-        self._connections = find_connections()
+        self._connections = thread_connections()
         if not self._tasks:
             self._close_caches()
 
@@ -211,3 +208,9 @@ class CoroutinePool:
                 _, job_context = self._open_contexts.popleft()
                 job_context.close_caches()
                 self._contexts.append(job_context)
+
+
+def _call_in_sync_thread(function: Callable[[], None]) -> None:
+    """Queue a call in asgiref's thread, ahead of the calls of later jobs. Awaiting it would wake the event loop again."""
+    with contextlib.suppress(RuntimeError):  # The thread cannot be started, or the interpreter is exiting.
+        SyncToAsync.single_thread_executor.submit(function)
