@@ -109,6 +109,7 @@ class Chaos:
             self.schedules.end(self.plan.patience, self.faults.revive)
             unsettled = self.settle()
             time.sleep(QUIET)
+            sampler.wait_for_job_sessions_to_close()
             sampler.stopping.set()
             sampler.join(10)
             self.read(producers, sampler, unsettled)

@@ -20,7 +20,7 @@ def connections_leaked(samples: Samples, processes: int) -> Iterator[str]:
         yield "nobody looked"
         return
     for name, number in samples.sessions[-1].items():
-        # Each process has one of a name at most; its jobs' are closed once their threads are idle (CONN_MAX_AGE is 0).
+        # Each process has at most one session of each name. Job sessions are closed after IDLE_CONNECTION_TIMEOUT.
         wanted = 0 if name == JOBS else processes
         if (name == JOBS or name.startswith("pgbus")) and number > wanted:
             yield f"{name}: {number} sessions in the end, {wanted} would do"

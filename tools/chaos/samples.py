@@ -11,9 +11,11 @@ from typing import Any, Final
 
 import psycopg
 
-from tests.processes.harness import memory
+from tests.processes.harness import JOBS, memory
 from tools.storm.batches import UNBALANCED
 
+# The default IDLE_CONNECTION_TIMEOUT of 3 s, the worker's check once a second, and a margin for a busy machine.
+KEPT_SESSIONS_SECONDS: Final = 10.0
 # A young transaction is not counted: a worker's sweep is idle in its transaction between any two of its statements.
 SESSIONS: Final = """
     SELECT application_name, count(*),
@@ -69,6 +71,12 @@ class Sampler(threading.Thread):
             due = max(due, time.monotonic())
         if self._connection is not None:
             self._connection.close()
+
+    def wait_for_job_sessions_to_close(self) -> None:
+        """Keep sampling while idle job threads may still keep their sessions. Any that remain afterwards have leaked."""
+        deadline = time.monotonic() + KEPT_SESSIONS_SECONDS
+        while time.monotonic() < deadline and any(sample[JOBS] for sample in self.samples.sessions[-1:]):
+            time.sleep(0.1)
 
     def _look_at_memory(self) -> None:
         for pid in self._children():
