@@ -9,7 +9,7 @@ from typing import Any
 from django.db import connections, transaction
 from psycopg.pq import TransactionStatus
 
-from django_pgbus.postgres.session_state import discard, state_of
+from django_pgbus.postgres.session_state import discard, driver_options, mark_changed, state_of
 
 
 def is_left_open(connection: Any) -> bool:
@@ -19,13 +19,22 @@ def is_left_open(connection: Any) -> bool:
         return bool(connection.in_atomic_block)
     if connection.autocommit != connection.settings_dict["AUTOCOMMIT"]:
         return True
-    return bool(connection.vendor == "postgresql" and session.info.transaction_status != TransactionStatus.IDLE)
+    if connection.vendor != "postgresql":
+        return False
+    # Code that uses the driver's connection directly can change autocommit without Django's knowledge.
+    return bool(
+        session.autocommit != connection.autocommit or session.info.transaction_status != TransactionStatus.IDLE
+    )
 
 
 def is_changed(connection: Any) -> bool:
     """Return whether a job has changed the state of the connection's session, for example with SET."""
-    state = state_of(connection.connection)
-    return state is not None and state.changed
+    session = connection.connection
+    if (state := state_of(session)) is None:
+        return False
+    if driver_options(session) != state.options:
+        mark_changed(session)
+    return state.changed
 
 
 def close(connection: Any) -> None:

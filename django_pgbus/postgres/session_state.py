@@ -12,6 +12,7 @@ import re
 import time
 from dataclasses import dataclass, field
 from functools import lru_cache
+from operator import attrgetter
 from typing import Any, Final
 
 from django_pgbus.postgres.cancelling import is_running
@@ -50,6 +51,9 @@ _HARMLESS: Final = re.compile(
 )
 _ONLY_SEARCH_PATH: Final = re.compile(r"SET search_path = [^;]*")
 
+# Reads the attributes of a psycopg connection that change how later queries behave. Setting one sends no statement.
+driver_options: Final = attrgetter("read_only", "deferrable", "isolation_level", "row_factory", "cursor_factory")
+
 
 @dataclass(slots=True)
 class SessionState:
@@ -64,6 +68,7 @@ class SessionState:
     search_path: str | None = None  # the most recent `SET search_path` statement
     search_path_changed: bool = False
     settings: dict[str, Any] = field(default_factory=dict)  # the `DATABASES` entry that the session was opened with
+    options: tuple[Any, ...] = ()  # the `driver_options()` that the session was opened with
     taken_at: float = field(default_factory=time.monotonic)  # when a job opened the session or took it back into use
 
     def is_change(self, sql: str) -> bool:

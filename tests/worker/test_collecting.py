@@ -118,7 +118,7 @@ def test_an_outcome_that_arrives_during_a_write_is_written_next(completer):
     assert completer.after(0.051) == [1]
 
 
-def test_the_reporter_wakes_once_for_many_starts_and_reports_the_running_jobs():
+def test_the_reporter_wakes_once_for_many_starts_and_reports_started_jobs_until_their_outcomes_are_stored():
     sent, held = [], HeldDeliveries()
     reporter = Reporter(SimpleNamespace(send=sent.append), held)
     running, ended, buffered = job(id=1, started=True), job(id=2, started=True, ended=True), job(id=3)
@@ -132,7 +132,7 @@ def test_the_reporter_wakes_once_for_many_starts_and_reports_the_running_jobs():
         reporter.step()
         reporter.started(running)
         assert wake.call_count == 2
-    assert sent == [("started", [1])] * 2
+    assert sent == [("started", [1, 2])] * 2
 
 
 @pytest.mark.parametrize(

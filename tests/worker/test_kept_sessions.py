@@ -11,6 +11,7 @@ from contextvars import copy_context
 from queue import SimpleQueue
 from types import SimpleNamespace
 
+import psycopg
 import pytest
 from asgiref.sync import SyncToAsync, sync_to_async
 from django.core.cache import caches
@@ -348,3 +349,24 @@ def test_a_worker_closes_kept_sessions_when_they_expire_and_when_it_stops(settin
         second = run()
         assert not second.closed
     assert second.closed
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("autocommit", False),
+        ("read_only", True),
+        ("deferrable", True),
+        ("isolation_level", psycopg.IsolationLevel.SERIALIZABLE),
+        ("row_factory", psycopg.rows.dict_row),
+        ("cursor_factory", psycopg.RawCursor),
+    ],
+)
+def test_an_attribute_set_on_the_psycopg_connection_does_not_reach_the_next_job(run, name, value):
+    def read():
+        connection.ensure_connection()
+        return getattr(connection.connection, name)
+
+    before = run(read)
+    run(lambda: (read(), setattr(connection.connection, name, value)))
+    assert run(read) == before != value

@@ -23,8 +23,8 @@ class Reporter(Loop):
     """
     Tells the supervisor which jobs were claimed, started and ended.
 
-    Claimed and ended jobs are reported at once. Started jobs are reported within `COLLECT_SECONDS`, unless they have
-    ended by then.
+    Claimed and ended jobs are reported at once. Started jobs are reported within `COLLECT_SECONDS`, unless their
+    outcomes are stored by then.
     """
 
     part = "reporter"
@@ -87,12 +87,12 @@ class Reporter(Loop):
         self._send("leaving", code)
 
     def step(self) -> float:
-        """Tell the supervisor which jobs are running, if any has started since the last call."""
+        """Tell the supervisor which held jobs have started, if any has started since the last call."""
         if not self._has_new_starts:
             self._collecting = False
             return 0.0 if self._has_new_starts else 3600.0  # A job that started just now has not woken this thread.
         self._has_new_starts = False
-        self._send("started", [d.id for d in self._held.all() if d.started and not d.ended])
+        self._send("started", [d.id for d in self._held.all() if d.started])
         return COLLECT_SECONDS
 
     def _send(self, kind: str, content: Any) -> None:

@@ -18,7 +18,7 @@ from django.core.cache import caches
 from django.db import connections
 from django.db.backends.signals import connection_created
 
-from django_pgbus.postgres.cleanup import abandon, is_left_open
+from django_pgbus.postgres.cleanup import abandon, is_changed, is_left_open
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.tasks.execution.scope import register_job_thread, thread_state
 from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions, liveness
@@ -184,11 +184,11 @@ def _reset_session(connection: Any) -> bool:
 
     Return False if a job changed the database session, so that the connection must be replaced.
     """
-    if (state := state_of(connection.connection)) is None:
-        return True
-    if state.cursors and not state.changed:
+    if is_changed(connection):
+        return False
+    if (state := state_of(connection.connection)) is not None and state.cursors:
         state.close_cursors()
-    return not state.changed
+    return True
 
 
 def _closed_by_server(connection: Any) -> bool:

@@ -24,7 +24,7 @@ from django.db.backends.base import base
 from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres import cancelling
-from django_pgbus.postgres.session_state import SessionState, mark_changed, settings_of, state_of
+from django_pgbus.postgres.session_state import SessionState, driver_options, mark_changed, settings_of, state_of
 from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.scope import Scope, current, for_process, of_process, outside_job, thread_state
 from django_pgbus.worker.isolation import helper_threads, kept_sessions
@@ -203,7 +203,9 @@ def _track(connection: Any) -> bool:
     session = connection.connection
     if isinstance(session, psycopg.Connection) and state_of(session) is None:
         vars(session)["pgbus_state"] = SessionState(
-            has_tenants=hasattr(connection, "set_schema_to_public"), settings=settings_of(connection)
+            has_tenants=hasattr(connection, "set_schema_to_public"),
+            settings=settings_of(connection),
+            options=driver_options(session),
         )
         return True
     return False
