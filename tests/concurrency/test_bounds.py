@@ -179,8 +179,9 @@ def test_an_enqueue_costs_no_more_however_many_are_parked(django_assert_max_num_
 
 def test_a_task_without_constraints_costs_nothing_more(django_assert_num_queries):
     noop.enqueue()
-    with django_assert_num_queries(1):
+    with django_assert_num_queries(2) as queries:
         noop.enqueue()
+    assert ["pg_notify" in query["sql"] for query in queries] == [False, True]
     (delivery,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, "0" * 32, 30.0)
     with django_assert_num_queries(1):
         succeed(delivery)
