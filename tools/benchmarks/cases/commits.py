@@ -6,11 +6,13 @@ P8, commits: sixteen clients that enqueue, with workers listening, beside the sa
     working    as `wake`, and the workers run the jobs (`working_silent`: they find them by polling)
 
 The clients are processes with a connection each. In the first two the workers listen, hear every notification and serve
-another queue: what is compared is the cost of waking alone. Blocks take turns within each run.
+another queue: what is compared is the cost of waking alone. They alternate four times a second. The other two take
+turns in whole blocks, because workers that only poll would run one turn's jobs in the next.
 """
 
 from __future__ import annotations
 
+import time
 from typing import Any
 
 from tools.benchmarks.bench import Bench
@@ -23,6 +25,7 @@ from tools.benchmarks.systems import OURS, Worker
 CLIENTS = 16
 SECONDS = 5.0  # of a block
 WORKERS = 2
+STARTUP_SECONDS = 2.0  # for the workers to start listening
 CLIENT = "tools.benchmarks.project.clients"
 ALL = "SELECT (SELECT count(*) FROM pgbus_messages) + (SELECT count(*) FROM pgbus_archive)"
 
@@ -33,9 +36,11 @@ def run(bench: Bench) -> Report:
     lost = 0
     for number in bench.each_run():
         found: dict[str, Any] = {}
-        for queues, names in (("elsewhere", ("wake", "silent")), ("*", ("working", "working_silent"))):
-            with bench.server.fresh("pgbus", bench.install_ours) as database:
-                lost += blocks(bench, database, queues, names if number % 2 else names[::-1], seconds, found)
+        with bench.server.fresh("pgbus", bench.install_ours) as database:
+            lost += listening(bench, database, 2 * seconds, found)
+        names = ("working", "working_silent")
+        with bench.server.fresh("pgbus", bench.install_ours) as database:
+            lost += blocks(bench, database, "*", names if number % 2 else names[::-1], seconds, found)
         runs.append(found)
     runs = bench.in_calm(runs)
     ratios = {
@@ -50,6 +55,17 @@ def run(bench: Bench) -> Report:
         goals=reached("commits", P8=ratios["wake_vs_silent"]),
         checks={"lost": lost},
     )
+
+
+def listening(bench: Bench, database: Database, seconds: float, found: dict[str, Any]) -> int:
+    """Measure `wake` and `silent` while the workers only listen, and return the number of lost jobs."""
+    database.settle()
+    with Worker(OURS, bench.counters, database, "--queues", "elsewhere", "--processes", str(WORKERS)) as worker:
+        time.sleep(STARTUP_SECONDS)
+        rates = OURS.run(bench.counters, database, "alternating", CLIENTS, seconds, module=CLIENT)
+        worker.check()
+    found |= {name: rounded(rates[name], 0) for name in ("wake", "silent")}
+    return int(rates["sent"] - database.value(ALL))
 
 
 def blocks(
