@@ -306,10 +306,15 @@ class WorkerProcess:
                 self._stream_loop.on_notifications([notification[1]], keep_polling=not isinstance(notification, Calm))
         if any(notification[0] == SCHEDULES_CHANGED for notification in notifications):
             self._scheduler.schedules_changed()
-        if jobs := [
-            notification for notification in notifications if notification[0] not in ("stream", SCHEDULES_CHANGED)
-        ]:
+        if jobs := [notification for notification in notifications if self._concerns_jobs(notification)]:
             self._fetch_loop.on_notifications(jobs)
+
+    def _concerns_jobs(self, notification: list[Any]) -> bool:
+        """Return whether the fetch loop needs a notification. Traffic in other workers' queues must not make it poll."""
+        match notification:
+            case ["ready", str(queue), *_]:
+                return self._plan.serves(queue)
+        return notification[0] not in ("stream", SCHEDULES_CHANGED)
 
     def _catch_up(self) -> None:
         self._fetch_loop.catch_up()

@@ -13,6 +13,7 @@ from django_pgbus.queues import coalescing, wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.worker.loops import cancellations, fast_poll
 from tests.line import COMMITTED, long_server_uptime, put  # noqa: F401
+from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 from tests.worker.test_consumer import worker  # noqa: F401
 
@@ -180,3 +181,14 @@ def test_an_older_worker_reads_calm_and_busy_notifications(clock):
     assert [one.payload for one in heard] == [json.dumps(one) + " " for one in expected[:-1]] + [
         json.dumps(expected[-1])
     ]
+
+
+def test_notifications_for_queues_that_a_process_does_not_serve_do_not_reach_its_fetch_loop(monkeypatch):
+    mine, other = (["ready", queue, 0, False, 1] for queue in ("mail", "default"))
+    received = []
+    with a_worker("mail") as running:
+        monkeypatch.setattr(running.process._fetch_loop, "on_notifications", received.extend)
+        running.process._on_notifications([other, mine, Calm(other), wake.CANCELLED])
+    assert other not in received
+    assert mine in received
+    assert wake.CANCELLED in received
