@@ -66,13 +66,15 @@ class CompletedCache:
 
     def add(self, deliveries: Iterable[Delivery]) -> None:
         """Remember that these jobs have handled their events. Call this only after the completed claims are committed."""
-        until = time.monotonic() + CACHE_TTL_SECONDS
+        now = time.monotonic()
+        until = now + CACHE_TTL_SECONDS
         with self._lock:
             for delivery in deliveries:
                 key = key_of(delivery), delivery.server
                 self._until[key] = until
                 self._until.move_to_end(key)
-            while len(self._until) > MAX_CACHED_CLAIMS:
+            # The oldest entry is first. Drop expired ones too, or a worker would grow until the cache is full.
+            while self._until and (len(self._until) > MAX_CACHED_CLAIMS or next(iter(self._until.values())) <= now):
                 self._until.popitem(last=False)
 
     def __contains__(self, delivery: Delivery) -> bool:

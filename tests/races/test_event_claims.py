@@ -1229,6 +1229,15 @@ def test_what_is_remembered_is_bounded_and_ends(monkeypatch):
     assert deliveries[4] not in completed
 
 
+def test_expired_entries_leave_the_cache_before_it_is_full(monkeypatch):
+    cache, old, new = verbs.CompletedCache(), picked_up(), picked_up()
+    with monkeypatch.context() as patch:
+        patch.setattr(verbs, "CACHE_TTL_SECONDS", -1.0)
+        cache.add([old])
+    cache.add([new])
+    assert (len(cache), new in cache) == (1, True)
+
+
 # --- retention ----------------------------------------------------------------------------------------
 
 
