@@ -1,0 +1,82 @@
+"""Validate the calls that `gather()` and `chain()` take: `task`, `(task, args)` or `(task, args, kwargs)`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple, TypeAlias
+
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult
+from django_pgbus.tasks.enqueueing.calls import check_arguments
+from django_pgbus.tasks.lookup import checked_path
+from django_pgbus.tasks.payload import Payload, prepare
+
+CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
+
+
+class Call(NamedTuple):
+    """A validated call. `path` is the task's import path, and `payload` has the encoded arguments."""
+
+    task: AnyTask
+    path: str
+    backend: PgbusBackend
+    payload: Payload
+
+
+def checked_call(given: Any, where: str, *, leading: int | None = 0) -> Call:
+    """
+    Validate one call without any SQL. Raises TypeError, InvalidTask or InvalidPayload.
+
+    where: how error messages name the call, such as "calls[3]".
+    leading: the number of positional arguments that will be put before the given ones. None skips the signature check.
+    """
+    task, args, kwargs = _parts(given, where)
+    backend = task.get_backend()
+    if not isinstance(backend, PgbusBackend):
+        raise InvalidTask(
+            f"{where}: {task.module_path} uses {type(backend).__name__}, but workflows need PgbusBackend. "
+            "Set the task's `backend` option to an alias of PgbusBackend, in tests too."
+        )
+    try:
+        path = checked_path(task)
+        payload = prepare(args, kwargs)
+        if leading is not None:
+            check_arguments(task, [None] * leading + payload.args, payload.kwargs)
+    except InvalidPayload as error:
+        raise type(error)(f"{where}: {error}", path=f"{where}.{error.path}") from None
+    except InvalidTask as error:
+        raise InvalidTask(f"{where}: {error}") from None
+    return Call(task, path, backend, payload)
+
+
+def _parts(given: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str, Any]]:
+    # The messages name only types, because a value may be a sensitive argument.
+    parts = list(given) if isinstance(given, (tuple, list)) else [given]
+    if not 1 <= len(parts) <= 3:
+        raise TypeError(f"{where} must be a task, (task, args) or (task, args, kwargs), got {len(parts)} items.")
+    task = parts[0]
+    args = parts[1] if len(parts) > 1 else ()
+    kwargs = parts[2] if len(parts) > 2 else {}
+    if not isinstance(task, Task):
+        raise TypeError(
+            f"{where} must be a task, (task, args) or (task, args, kwargs), got {type(task).__name__} in place of "
+            f"the task.{_hint(task)}"
+        )
+    if not isinstance(args, (list, tuple)):
+        example = "[], kwargs" if isinstance(args, Mapping) else "[value]"
+        raise TypeError(
+            f"{where}: args must be a list or a tuple, got {type(args).__name__}. Write ({task.name}, {example})."
+        )
+    if not isinstance(kwargs, Mapping):
+        raise TypeError(
+            f"{where}: kwargs must be a dict, got {type(kwargs).__name__}. Write ({task.name}, [first, second]) to "
+            "pass several arguments."
+        )
+    return task, args, kwargs
+
+
+def _hint(value: Any) -> str:
+    if isinstance(value, TaskResult):
+        return " Pass the task and its arguments without calling enqueue()."
+    return " Decorate the function with @task." if callable(value) else ""
