@@ -134,6 +134,18 @@ class JobExpired(PgbusError):
         super().__init__(message)
 
 
+class WorkflowError(PgbusError):
+    """A workflow function was used incorrectly, or a step's value cannot be stored. The job is not retried."""
+
+
+class ReceiveTimeout(PgbusError):
+    """No message arrived before the timeout of `workflows.receive()`. Unless it is caught, the job is not retried."""
+
+
+class ChildFailed(PgbusError):
+    """A child job of `workflows.gather()` did not succeed. Unless it is caught, the job is not retried."""
+
+
 class GiveUp(Exception):
     """Raise this in a task or handler to fail without a retry. `reason` is stored as the dead letter's error message."""
 

@@ -2,6 +2,7 @@
 
 import django_pgbus.postgres.driver  # noqa: F401  (imported first: it raises a clear error if psycopg is missing)
 from django_pgbus.batches.models import Batch, BatchCount
+from django_pgbus.checkpoints.models import StoredStep, WorkflowMessage, WorkflowWait
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.events.models import Subscription
 from django_pgbus.idempotency.models import EventCount, ProcessedEvent
@@ -48,8 +49,11 @@ __all__ = [
     "Semaphore",
     "Slot",
     "StoredProgress",
+    "StoredStep",
     "StreamLog",
     "Subscription",
     "UniquenessKey",
     "Worker",
+    "WorkflowMessage",
+    "WorkflowWait",
 ]

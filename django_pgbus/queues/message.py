@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres.arrays import numbers
@@ -98,6 +98,9 @@ class Delivery:
     too_late: bool = False  # the job would expire before its rate limit lets it start, so it must not run
     claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
     progress: ProgressReport | None = None  # what this run last passed to report_progress()
+    draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
+    workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
+    halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
 
     @property
     def queue(self) -> str:

@@ -51,6 +51,14 @@ class Success:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AwaitedStep:
+    """The step at which a workflow is suspended, and the key of the messages that wake it, if any."""
+
+    step: str
+    key: str | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Rescheduled:
     """A run whose job runs again after `delay` seconds. `reason` is "retry" if it failed, or "snoozed"."""
 
@@ -60,6 +68,7 @@ class Rescheduled:
     error: str | None
     ran_for: float
     ended: float
+    wait: AwaitedStep | None = None  # set if the job is a suspended workflow
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,7 @@ from django_pgbus.concurrency import policy as concurrency
 from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.durations import as_seconds
-from django_pgbus.exceptions import GiveUp, InvalidHandler, InvalidQueue
+from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, InvalidQueue, ReceiveTimeout, WorkflowError
 from django_pgbus.queues.queue import check_name
 from django_pgbus.rates import policy as rates
 from django_pgbus.rates.policy import Rate
@@ -35,6 +35,10 @@ class InvalidTaskQueue(InvalidQueue, InvalidTask):
     """The task's queue name is invalid. Can be caught as InvalidQueue or as Django's InvalidTask."""
 
 
+# A retry of a workflow would replay the same steps and raise these again.
+_REPLAYED = (WorkflowError, ReceiveTimeout, ChildFailed)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Policy:
     """The options that control how a job runs. `timeout` is in seconds; `max_attempts` includes the first attempt."""
@@ -49,7 +53,7 @@ class Policy:
 
     def retries(self, error: BaseException) -> bool:
         """Return whether an attempt whose function raised `error` may be retried."""
-        if isinstance(error, (GiveUp, *(self.no_retry_on or ()))):
+        if isinstance(error, (GiveUp, *_REPLAYED, *(self.no_retry_on or ()))):
             return False
         return self.retry_on is None or isinstance(error, self.retry_on)
 

@@ -65,9 +65,10 @@ from django_pgbus.tasks.execution.run_outcomes import (
 )
 from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.execution.running_result import history
+from django_pgbus.tasks.execution.suspension import StepPending, WorkerStopping, snoozed
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
-from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.tasks.outcomes import DeadLettered, Success
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
 
@@ -169,8 +170,8 @@ class Executor:
         value = self._call(run)
         if type(value) is CoroutineType:
             value = self._await_returned(run, value)
-        if run.delivery.cancel_seen:
-            raise JobCancelled
+        if run.delivery.cancel_seen or run.delivery.halt is not None:
+            raise run.delivery.halt or JobCancelled
         return value, "null" if value is None else encoded_result(run, value)
 
     async def arun(self, run: JobRun) -> Outcome:
@@ -192,6 +193,8 @@ class Executor:
             value = await self._acall(run)
             if run.delivery.discard and (run.delivery.cancel_seen or caught_cancellation()):
                 raise JobCancelled
+            if run.delivery.halt is not None:
+                raise run.delivery.halt
             encoded = "null" if value is None else encoded_result(run, value)
         except BaseException as error:
             # Check for cancellation whatever the exception is: a cancelled job's cleanup can fail, or a library can wrap
@@ -323,6 +326,8 @@ class Executor:
 
     def _outcome_of_exception(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome of a run that raised."""
+        if run.delivery.halt is not None:
+            error = run.delivery.halt
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
@@ -330,18 +335,11 @@ class Executor:
             # failure, because a library can wrap JobCancelled in another exception.
             return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, Snooze):
-            if expiry.expires_within(run.call, error.seconds):
-                return expiry.expire(type(self), run.call)
-            ended = time.monotonic()
-            send_safely(signals.task_snoozed.send_robust, sender=type(self), delivery=run.delivery, delay=error.seconds)
-            return Rescheduled(
-                delivery=run.delivery,
-                delay=error.seconds,
-                reason="snoozed",
-                error=None,
-                ran_for=ended - run.began,
-                ended=ended,
-            )
+            return snoozed(type(self), run.call, error.seconds)
+        if isinstance(error, StepPending):
+            return snoozed(type(self), run.call, error.seconds, error.wait)
+        if isinstance(error, WorkerStopping):
+            return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, TaskTimeout):
             send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
         return self._failed(run, error, run.runnable.policy.max_attempts)

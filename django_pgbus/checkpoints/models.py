@@ -1,0 +1,74 @@
+"""The tables that store the steps of workflows, what they wait for, and the messages sent to them."""
+
+from __future__ import annotations
+
+from django.db import models
+
+
+class StoredStep(models.Model):
+    """One named step of a job: a function call, a sleep, a receive or a gather."""
+
+    pk = models.CompositePrimaryKey("job_id", "name")
+    job_id = models.BigIntegerField()  # Not a foreign key, because a job moves between tables.
+    name = models.CharField(max_length=255)
+    kind = models.TextField()  # "step", "sleep", "receive" or "gather"
+    number = models.IntegerField()  # the order in which the job's steps started, from 1
+    state = models.TextField()  # "waiting", "done", "timed_out" or "failed"
+    value = models.TextField(null=True)  # noqa: DJ001  (encoded like a task's result; NULL if there is none)
+    key = models.TextField(null=True)  # noqa: DJ001  (the message key that the step waits for)
+    batch_id = models.BigIntegerField(null=True)  # the batch of a gather's children
+    due_at = models.DateTimeField(null=True)  # the end of a sleep, or the timeout of a receive
+    atomic = models.BooleanField()
+    delivery = models.IntegerField()  # identifies the run that last wrote this row
+    started_at = models.DateTimeField()
+    finished_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "pgbus_steps"
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"#{self.job_id}: {self.name}"
+
+
+class WorkflowWait(models.Model):
+    """A suspended job that a message with this key wakes."""
+
+    job_id = models.BigIntegerField(primary_key=True)
+    step = models.CharField(max_length=255)
+    key = models.TextField()
+    checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a matching message
+
+    class Meta:
+        db_table = "pgbus_workflow_waits"
+        default_permissions = ()
+        indexes = [
+            models.Index(fields=["key", "job_id"], name="pgbus_waits_key"),
+            models.Index(fields=["job_id"], name="pgbus_waits_unchecked", condition=models.Q(checked=False)),
+        ]
+
+    def __str__(self) -> str:
+        return f"#{self.job_id}: {self.step}"
+
+
+class WorkflowMessage(models.Model):
+    """A message that was sent and that no job has received yet."""
+
+    id = models.BigAutoField(primary_key=True)
+    key = models.TextField()
+    value = models.TextField()  # encoded like a task's result
+    sent_at = models.DateTimeField()
+    expires_at = models.DateTimeField()
+    checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a waiting job
+
+    class Meta:
+        db_table = "pgbus_workflow_messages"
+        default_permissions = ()
+        indexes = [
+            models.Index(fields=["key", "id"], name="pgbus_mailbox_key"),
+            models.Index(fields=["expires_at"], name="pgbus_mailbox_expiry"),
+            models.Index(fields=["id"], name="pgbus_mailbox_unchecked", condition=models.Q(checked=False)),
+        ]
+
+    def __str__(self) -> str:
+        return f"Message {self.id}"

@@ -1,0 +1,69 @@
+"""The SQL that stores, reads and purges the steps of workflows."""
+
+from django_pgbus.postgres.statement import Statement
+
+LOAD = Statement(
+    sql="""
+    SELECT name, kind, number, state, value, key, batch_id, due_at, atomic, delivery, started_at, finished_at,
+           extract(epoch FROM due_at - statement_timestamp())::float8 AS due_in
+    FROM pgbus_steps
+    WHERE job_id = %(job)s::bigint
+      AND (%(name)s::text IS NULL OR name = %(name)s::text)
+    """
+)
+
+# Stores a step if the run still holds its job. Returns no row if it does not, and a NULL `number` if the step had
+# already finished.
+#
+# FOR KEY SHARE blocks what could start another run: a requeue (FOR UPDATE) and a move to another table (DELETE). It does
+# not block the heartbeat or a cancel request (FOR NO KEY UPDATE), so a tight loop of steps delays neither.
+STORE = Statement(
+    sql="""
+    WITH job AS MATERIALIZED (
+        SELECT id, discard_requested
+        FROM pgbus_messages
+        WHERE id = %(job)s::bigint
+          AND (delivery, claimed_at) = (%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6))
+          AND leased_until IS NOT NULL
+        FOR KEY SHARE
+    ), stored AS (
+        INSERT INTO pgbus_steps AS step (job_id, name, kind, number, state, value, key, batch_id, due_at, atomic,
+                                         delivery, started_at, finished_at)
+        SELECT job.id, %(name)s::text, %(kind)s::text, %(number)s::int, %(state)s::text, %(value)s::text, %(key)s::text,
+               %(batch)s::bigint,
+               coalesce(%(due_at)s::timestamptz, statement_timestamp() + make_interval(secs => %(due_in)s::float8)),
+               %(atomic)s::boolean, %(delivery)s::int,
+               statement_timestamp() - make_interval(secs => %(ran_for)s::float8),
+               CASE WHEN %(state)s::text <> 'waiting' THEN statement_timestamp() END
+        FROM job
+        ON CONFLICT (job_id, name) DO UPDATE
+        SET state = excluded.state,
+            value = excluded.value,
+            key = coalesce(excluded.key, step.key),
+            batch_id = coalesce(excluded.batch_id, step.batch_id),
+            due_at = coalesce(step.due_at, excluded.due_at),
+            delivery = excluded.delivery,
+            finished_at = excluded.finished_at
+        WHERE step.state IN ('waiting', 'failed')
+        RETURNING number, key, batch_id, due_at, started_at, finished_at
+    )
+    SELECT job.discard_requested, stored.number, stored.key, stored.batch_id, stored.due_at, stored.started_at,
+           stored.finished_at, extract(epoch FROM stored.due_at - statement_timestamp())::float8 AS due_in
+    FROM job
+    LEFT JOIN stored ON true
+    """,
+    locks=("messages", "steps"),
+)
+
+# Locks the job's row as STORE does, for a transaction that locks other rows before it stores its step.
+FENCE = Statement(
+    sql="""
+    SELECT discard_requested
+    FROM pgbus_messages
+    WHERE id = %(job)s::bigint
+      AND (delivery, claimed_at) = (%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6))
+      AND leased_until IS NOT NULL
+    FOR KEY SHARE
+    """,
+    locks=("messages",),
+)

@@ -1,0 +1,20 @@
+"""
+Durable workflows: tasks whose finished steps are stored, and skipped when the job runs again.
+
+    @task
+    def fulfil(order_id):
+        charge = workflows.step("charge", lambda: gateway.charge(order_id))
+        workflows.step("reserve", lambda: reserve_stock(order_id), atomic=True)
+
+Any task can call these functions. `run.py` holds the state of one run, and `checkpoints/` the tables.
+"""
+
+from django_pgbus.exceptions import ChildFailed, ReceiveTimeout, WorkflowError
+from django_pgbus.workflows.steps import step
+
+__all__ = [
+    "ChildFailed",
+    "ReceiveTimeout",
+    "WorkflowError",
+    "step",
+]
