@@ -120,6 +120,11 @@ batch_not_finished = Signal()  # id, exception
 # Jobs of a batch no longer exist and were counted as failed.
 batch_repaired = Signal()  # id, count
 
+# --- Workflows ------------------------------------------------------------------------------------------
+
+# Workflow messages were deleted because no job received them before they expired.
+workflow_messages_expired = Signal()  # count
+
 # --- Events ---------------------------------------------------------------------------------------------
 
 # An event was published to `handlers` handlers. Sent by the publisher, before the commit.

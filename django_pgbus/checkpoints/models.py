@@ -32,11 +32,12 @@ class StoredStep(models.Model):
 
 
 class WorkflowWait(models.Model):
-    """A suspended job that a message with this key wakes."""
+    """The step at which a job is suspended. The row is stale unless the job still sleeps with this delivery number."""
 
     job_id = models.BigIntegerField(primary_key=True)
+    delivery = models.IntegerField()
     step = models.CharField(max_length=255)
-    key = models.TextField()
+    key = models.TextField(null=True)  # noqa: DJ001  (the message key that wakes the job; NULL for a sleep)
     checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a matching message
 
     class Meta:

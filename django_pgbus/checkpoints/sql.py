@@ -53,6 +53,7 @@ STORE = Statement(
     LEFT JOIN stored ON true
     """,
     locks=("messages", "steps"),
+    again=("messages",),
 )
 
 # Locks the job's row as STORE does, for a transaction that locks other rows before it stores its step.

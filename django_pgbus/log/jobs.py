@@ -112,6 +112,11 @@ def _batch_repaired(*, id: int, count: int, **kwargs: Any) -> None:
     )
 
 
+@logs_signal(signals.workflow_messages_expired)
+def _workflow_messages_expired(*, count: int, **kwargs: Any) -> None:
+    logger.warning("Deleted %d workflow messages that expired before any job received them.", count)
+
+
 @logs_signal(signals.backoff_broken)
 def _backoff_broken(*, task: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("The backoff function of %s failed; using the default backoff.", task, exc_info=exception)

@@ -36,8 +36,9 @@ class Migration(migrations.Migration):
             name="WorkflowWait",
             fields=[
                 ("job_id", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("delivery", models.IntegerField()),
                 ("step", models.CharField(max_length=255)),
-                ("key", models.TextField()),
+                ("key", models.TextField(null=True)),
                 ("checked", models.BooleanField(db_default=False)),
             ],
             options={

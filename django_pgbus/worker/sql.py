@@ -97,6 +97,9 @@ IN_USE = Statement(
            EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,
            EXISTS (SELECT FROM pgbus_uniqueness_keys) AS keys,
            (SELECT min(id) FROM pgbus_batches WHERE finished_at IS NULL) IS NOT NULL AS batches,
+           (SELECT min(id) FROM pgbus_workflow_messages WHERE NOT checked) IS NOT NULL
+               OR (SELECT min(job_id) FROM pgbus_workflow_waits WHERE NOT checked) IS NOT NULL AS unchecked_waits,
+           ((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE AS expired_messages,
            EXISTS (SELECT FROM pgbus_streams) AS streams,
            EXISTS (SELECT FROM pgbus_schedule_versions) AS schedules_in_code
     """

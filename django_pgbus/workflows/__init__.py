@@ -10,11 +10,19 @@ Any task can call these functions. `run.py` holds the state of one run, and `che
 """
 
 from django_pgbus.exceptions import ChildFailed, ReceiveTimeout, WorkflowError
+from django_pgbus.workflows.sending import asend, send
 from django_pgbus.workflows.steps import step
+from django_pgbus.workflows.waiting import areceive, asleep, receive, sleep
 
 __all__ = [
     "ChildFailed",
     "ReceiveTimeout",
     "WorkflowError",
+    "areceive",
+    "asend",
+    "asleep",
+    "receive",
+    "send",
+    "sleep",
     "step",
 ]

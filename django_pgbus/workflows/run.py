@@ -178,7 +178,7 @@ class WorkflowRun:
 
     def encode(self, name: str, value: Any) -> str:
         """Return a step's value as it is stored. Raises InvalidPayload if it cannot be stored or exceeds a limit."""
-        text = payload.encode_typed(value, "value", "The value takes", payload.RESULT_SEPARATOR)
+        text = payload.encode_typed(value, "result", "The value takes", payload.RESULT_SEPARATOR)
         if not text.isascii() and (missing := first_missing(text)):
             raise InvalidPayload(
                 f"The value contains U+{ord(missing):04X}, which the database's encoding {server_encoding()} lacks.",

@@ -14,6 +14,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from django_pgbus import Batch, limits_rate, task
+from django_pgbus.checkpoints import mailbox
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -63,6 +64,7 @@ from tests.line import (
 )
 from tests.races.guards import skipping_promotion_check
 from tests.sessions import execute
+from tests.workflows.waiting import dying_after_commit, suspend
 
 pytestmark = [COMMITTED, pytest.mark.extended]
 
@@ -178,6 +180,11 @@ class World:
         Semaphore.objects.create(key="unused", capacity=1)
         self._fill_logs()
         self._leave_a_group(old)
+        with dying_after_commit():
+            suspend(self.failing, self.limited_failing)
+            suspend(self.running, key="silent")
+        for key in ("k", "k", "unread"):
+            mailbox.post(key)
 
     @staticmethod
     def _leave_a_group(old: Any) -> None:
@@ -277,6 +284,7 @@ CALLS: dict[str, Callable[[World], Any]] = {
 # The same for a copy of an event, where one call has to do with one kind of message.
 OF_EVENTS: dict[str, Callable[[World], Any]] = {
     "pick_up": lambda w: lifecycle.pick_up(claim_events()),
+    "put_off": lambda w: suspend(w.failing),
     "fail_timed_out": lambda w: lifecycle.fail_timed_out(
         w.event_running.id, w.event_running.delivery, max_attempts=5, ran_for=1, worker="w"
     ),

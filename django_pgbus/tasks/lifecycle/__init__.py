@@ -7,6 +7,7 @@ Every state change of a job, from enqueueing to the archive.
 - `pacing`: take the tokens of rate limits, and release the jobs that wait for them.
 - `completing`: store the outcome of a run (success, retry, snooze, dead letter).
 - `releasing`: release slots and keys, promote parked jobs, and finish batches.
+- `waking`: wake the workflows that wait for a message.
 - `recovery`: move due jobs, and requeue the jobs of workers that stopped, crashed or became unresponsive.
 - `operations`: an operator's actions, such as discard, run now and pause.
 

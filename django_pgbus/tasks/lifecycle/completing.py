@@ -21,7 +21,7 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints, job_options
 from django_pgbus.tasks.execution import backoff, final_failure
-from django_pgbus.tasks.lifecycle import event_claims
+from django_pgbus.tasks.lifecycle import event_claims, waking
 from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
 from django_pgbus.tasks.lifecycle.rows import FoundJobRow
@@ -83,9 +83,10 @@ def put_off(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     Reschedule jobs that failed or snoozed.
 
     Return {job id: True if it was discarded instead} for the jobs that this worker still had leased. A failed job keeps
-    its slot. A snoozed job releases its slot and waits for a new one once it is due.
+    its slot. A snoozed job releases its slot and waits for a new one once it is due. For a suspended workflow, the same
+    transaction stores what it waits for.
 
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
     """
     limits = {
         p.delivery.id: limit
@@ -94,7 +95,7 @@ def put_off(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     }
     rows: dict[int, bool] = {}
     if snoozing := [put for put in reschedules if put.delivery.id in limits]:
-        rows |= retrying(lambda: _park_until_due(snoozing, limits))
+        rows |= waking.with_waits(snoozing, lambda: retrying(lambda: _park_until_due(snoozing, limits)))
     others = [put for put in reschedules if put.delivery.id not in limits]
     if not others:
         return rows
@@ -109,8 +110,10 @@ def put_off(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
             ended_ago=[max(0.0, now - p.ended) for p in ordered],
         )
 
-    settled_now = _settle(settle, others, will_run_again=True)
-    return rows | {id: discarded for id, discarded, _ in settled_now}
+    def delay() -> dict[int, bool]:
+        return {id: discarded for id, discarded, _ in _settle(settle, others, will_run_again=True)}
+
+    return rows | waking.with_waits(others, delay)
 
 
 def _park_until_due(reschedules: Sequence[Rescheduled], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:

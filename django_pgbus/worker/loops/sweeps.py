@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from django_pgbus.batches import sweeps as batches
+from django_pgbus.checkpoints import mailbox
 from django_pgbus.concurrency import sweeps as concurrency
 from django_pgbus.idempotency import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
@@ -15,6 +16,7 @@ from django_pgbus.rates import sweeps as rates
 from django_pgbus.schedules import sweeps as schedules
 from django_pgbus.streams import sweeps as streams
 from django_pgbus.tasks import sweeps as tasks
+from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.worker import sequences, sql
 
 
@@ -40,6 +42,7 @@ SWEEPS: Final = (
     Sweep("advance sequences", 300, sequences.advance_all),
     Sweep("promote waiting jobs", 5, tasks.PromotionSweep().sweep, tasks.IDS_PER_PAGE, needs="waiting"),
     Sweep("finish batches", 5, tasks.BatchFinisher().sweep, needs="batches"),
+    Sweep("wake workflows", 5, waking.wake_missed, waking.SPARE_WAITS, needs="unchecked_waits"),
     Sweep("free orphaned slots", 60, tasks.SlotReaper().reap, needs="slots"),
     Sweep("free orphaned job keys", 60, tasks.KeyReaper().reap, needs="keys"),
     Sweep("free orphaned batch keys", 60, tasks.free_batch_keys, tasks.KEYS_PER_PAGE, needs="keys"),
@@ -50,6 +53,7 @@ SWEEPS: Final = (
     Sweep("delete unused levels", 3600, sweeps.delete_unused_levels, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge job progress", 300, progress.purge, progress.MAX_ROWS),
+    Sweep("purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages"),
     Sweep("purge batches", 60, batches.purge_batches, batches.MAX_ROWS),
     Sweep("purge orphaned batch counts", 300, batches.purge_counts, batches.MAX_ROWS),
     Sweep("purge event claims", 60, idempotency.purge_claims, idempotency.MAX_ROWS),

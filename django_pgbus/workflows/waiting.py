@@ -1,0 +1,116 @@
+"""Suspend a workflow until a time has passed or a message arrives."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any, Final
+
+from django.db import transaction
+
+from django_pgbus.checkpoints import mailbox
+from django_pgbus.checkpoints.store import TIMED_OUT, WAITING, Checkpoint
+from django_pgbus.conf import database
+from django_pgbus.exceptions import ReceiveTimeout
+from django_pgbus.postgres import retrying
+from django_pgbus.tasks import payload
+from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
+from django_pgbus.workflows.sending import checked_time, require_key
+
+
+class _NoDefault:
+    def __repr__(self) -> str:
+        return "<raise ReceiveTimeout>"
+
+
+_NO_DEFAULT: Final = _NoDefault()
+
+
+def sleep(name: str, duration: float | timedelta | datetime) -> None:
+    """
+    Suspend the job for `duration` (seconds or a timedelta), or until an aware datetime. It holds no thread meanwhile.
+
+    The end is stored at the first call, so a retry or a deploy does not restart the sleep. If the end has passed, the
+    call returns immediately.
+    """
+    due = checked_time(duration, "duration")
+    run = current_run("sleep")
+    earlier = run.begin(name, "sleep")
+    step = earlier or run.write(name, state=WAITING, due=due)
+    if step.state != WAITING:
+        return
+    if not _is_due(step):
+        run.suspend(step.remaining, step=name)
+    run.write(name)
+    if earlier:
+        mailbox.end_wait(run.delivery)
+
+
+def receive(
+    name: str, /, *, key: str, timeout: float | timedelta | datetime | None = None, default: Any = _NO_DEFAULT
+) -> Any:
+    """
+    Return the value of the oldest message sent to `key`. If there is none, suspend the job until one arrives.
+
+    `timeout` is seconds, a timedelta or an aware datetime. If it passes without a message, return `default`, or raise
+    ReceiveTimeout if no default is given. The message or the timeout is stored, and every replay gets the same outcome.
+    """
+    require_key(key)
+    due = None if timeout is None else checked_time(timeout, "timeout")
+    run = current_run("receive")
+    step = run.begin(name, "receive")
+    while step is None or step.state == WAITING:
+        step = retrying(partial(_take_message, run, name, key, due, step))
+        if step.state == WAITING and not _is_due(step):
+            run.suspend(step.remaining, key, step=name)
+    if step.state != TIMED_OUT:
+        return decode(step)
+    if default is _NO_DEFAULT:
+        raise ReceiveTimeout(f"The step {name!r} received no message before its timeout.")
+    return default
+
+
+async def asleep(name: str, duration: float | timedelta | datetime) -> None:
+    """See sleep()."""
+    await in_thread(sleep, name, duration)
+
+
+async def areceive(
+    name: str,
+    /,
+    *,
+    key: str,
+    timeout: float | timedelta | datetime | None = None,  # noqa: ASYNC109  (It outlasts the run, unlike asyncio's.)
+    default: Any = _NO_DEFAULT,
+) -> Any:
+    """See receive()."""
+    return await in_thread(receive, name, key=key, timeout=timeout, default=default)
+
+
+def _take_message(
+    run: WorkflowRun, name: str, key: str, due: float | datetime | None, earlier: Checkpoint | None
+) -> Checkpoint:
+    """
+    Move the key's oldest message into the step, or store that the step is waiting or has timed out.
+
+    Locks: messages, workflow_messages, steps, workflow_waits.
+    """
+    # Read the clock before the mailbox, so that a message that was committed before the timeout is never missed.
+    is_late = earlier is not None and _is_due(earlier)
+    with transaction.atomic(using=database()):
+        run.fence()
+        if (value := mailbox.take(key)) is not None:
+            run.encode(name, payload.decode_result(value))  # Enforces the limit on the total size of the job's values.
+            step = run.write(name, value=value, key=key, due=due)
+        elif is_late:
+            step = run.write(name, state=TIMED_OUT, key=key)
+        else:
+            return run.write(name, state=WAITING, key=key, due=due)
+        if earlier:
+            mailbox.end_wait(run.delivery)
+        return step
+
+
+def _is_due(step: Checkpoint) -> bool:
+    remaining = step.remaining
+    return remaining is not None and remaining <= 0
