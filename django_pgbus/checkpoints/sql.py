@@ -68,3 +68,50 @@ FENCE = Statement(
     """,
     locks=("messages",),
 )
+
+PURGE = Statement(
+    sql="""
+    WITH waits AS (
+        DELETE FROM pgbus_workflow_waits
+        WHERE job_id = ANY (ARRAY(
+            SELECT job_id FROM pgbus_workflow_waits WHERE job_id = ANY (%(jobs)s::bigint[]) FOR UPDATE SKIP LOCKED
+        ))
+    )
+    DELETE FROM pgbus_steps
+    WHERE ctid = ANY (ARRAY(
+        SELECT ctid
+        FROM pgbus_steps
+        WHERE job_id = ANY (%(jobs)s::bigint[])
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("steps", "workflow_waits"),
+)
+
+# Lists the next jobs that have steps, with one index lookup per job however many steps it has. A job moves between
+# tables in one transaction, so one snapshot always finds it.
+JOBS_WITH_STEPS = Statement(
+    sql="""
+    WITH RECURSIVE job (id, nth) AS (
+        SELECT %(after)s::bigint, 0
+        UNION ALL
+        SELECT (SELECT job_id FROM pgbus_steps WHERE job_id > job.id ORDER BY job_id LIMIT 1), job.nth + 1
+        FROM job
+        WHERE job.id IS NOT NULL
+          AND job.nth < %(limit)s::int
+    )
+    SELECT job.id,
+           coalesce(
+               (SELECT true FROM pgbus_archive WHERE id = job.id),
+               (SELECT true FROM pgbus_delayed WHERE id = job.id),
+               (SELECT true FROM pgbus_messages WHERE id = job.id),
+               (SELECT true FROM pgbus_blocked_executions WHERE id = job.id),
+               (SELECT true FROM pgbus_dead_letters WHERE id = job.id),
+               false
+           ) AS is_stored
+    FROM job
+    WHERE job.id IS NOT NULL
+      AND job.nth > 0
+    """
+)

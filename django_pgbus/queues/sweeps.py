@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from django_pgbus.conf import get_settings
+from django_pgbus.postgres import Statement
 from django_pgbus.queues import delayed, sql, wake
 from django_pgbus.queues.message import Level
 
@@ -40,19 +42,27 @@ def delete_unused_levels() -> int:
     return sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
 
 
-def purge_archive() -> int:
+def purge_archive(on_purged: Callable[[list[int]], object] | None = None) -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
     Locks: archive (skipping).
     """
-    return sql.PURGE_ARCHIVE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS_PER_SWEEP)
+    return _purge(sql.PURGE_ARCHIVE, get_settings().ARCHIVE_RETENTION, on_purged)
 
 
-def purge_dead_letters() -> int:
+def purge_dead_letters(on_purged: Callable[[list[int]], object] | None = None) -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
 
     Locks: dead_letters (skipping).
     """
-    return sql.PURGE_DEAD_LETTERS.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_ROWS_PER_SWEEP)
+    return _purge(sql.PURGE_DEAD_LETTERS, get_settings().DEAD_LETTER_RETENTION, on_purged)
+
+
+def _purge(statement: Statement, age: float, on_purged: Callable[[list[int]], object] | None) -> int:
+    """Delete jobs that are older than `age` seconds, pass their ids to `on_purged`, and return the count."""
+    ids = [id for (id,) in statement.tuples(age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
+    if on_purged is not None:
+        on_purged(ids)
+    return len(ids)

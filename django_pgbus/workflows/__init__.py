@@ -10,17 +10,23 @@ Any task can call these functions. `run.py` holds the state of one run, and `che
 """
 
 from django_pgbus.exceptions import ChildFailed, ReceiveTimeout, WorkflowError
+from django_pgbus.workflows.history import Step, aget_steps, get_steps
 from django_pgbus.workflows.sending import asend, send
-from django_pgbus.workflows.steps import step
+from django_pgbus.workflows.steps import astep, idempotency_key, step
 from django_pgbus.workflows.waiting import areceive, asleep, receive, sleep
 
 __all__ = [
     "ChildFailed",
     "ReceiveTimeout",
+    "Step",
     "WorkflowError",
+    "aget_steps",
     "areceive",
     "asend",
     "asleep",
+    "astep",
+    "get_steps",
+    "idempotency_key",
     "receive",
     "send",
     "sleep",

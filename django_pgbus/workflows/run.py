@@ -12,9 +12,10 @@ An async twin is `await in_thread(sync_function, ...)`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, Final, NoReturn, ParamSpec, TypeVar
@@ -24,8 +25,8 @@ from django.db import connections
 
 from django_pgbus.checkpoints import store
 from django_pgbus.checkpoints.store import DONE, Checkpoint
-from django_pgbus.conf import database, get_settings
-from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, WorkflowError
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, TaskTimeout, WorkflowError
 from django_pgbus.postgres.encoding import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
 from django_pgbus.reprs import short_repr
@@ -53,12 +54,12 @@ class WorkflowRun:
 
     def __init__(self, delivery: Delivery) -> None:
         self.delivery = delivery
-        self.running: set[str] = set()  # the async steps whose function has started and whose value is not stored yet
+        self._in_progress: set[object] = set()  # one member for each call of astep() that has not returned
         self._lock = threading.Lock()
         self._stored: dict[str, Checkpoint] | None = None
         self._begun: dict[str, tuple[str, int, float]] = {}  # name: kind, number, monotonic start time
         self._count = self._last_number = self._bytes = 0
-        self._has_progressed = False
+        self._has_progressed = self._cancel_requested = False
 
     @property
     def steps(self) -> dict[str, Checkpoint]:
@@ -73,11 +74,6 @@ class WorkflowRun:
                     self._stored = {step.name: step for step in loaded}
         return self._stored
 
-    @property
-    def is_loaded(self) -> bool:
-        """Return whether `steps` can be used without a query."""
-        return self._stored is not None
-
     def begin(self, name: str, kind: str) -> Checkpoint | None:
         """Start a step, and return its row if an earlier run stored one. Raises if this run must not continue."""
         require_name(name, "A step's name")
@@ -86,6 +82,8 @@ class WorkflowRun:
             raise WorkflowError(
                 f"{kind}({name!r}) was called inside the step {outer!r}, which a replay skips. Call it after that step."
             )
+        if _in_event_loop():
+            raise WorkflowError(f"{kind}({name!r}) was called from async code. Use `await workflows.a{kind}()`.")
         if _in_transaction():
             raise WorkflowError(
                 f"{kind}({name!r}) was called inside a transaction, whose rollback would undo the stored step. Remove "
@@ -116,15 +114,20 @@ class WorkflowRun:
         return stored
 
     def check(self) -> None:
-        """Raise if the run is suspended, has lost its lease, or was cancelled."""
+        """Raise if the run is suspended, has lost its lease, was cancelled or has timed out."""
         delivery = self.delivery
         if delivery.halt is not None:
             raise delivery.halt
         if delivery.superseded:
             self._superseded()
-        if delivery.discard:
-            delivery.cancel_seen = True
+        if delivery.discard or self._cancel_requested:
+            delivery.discard = delivery.cancel_seen = True
             raise JobCancelled("The job was cancelled.")
+        if delivery.hand_back:
+            self.halt(WorkerStopping("The worker is stopping."))
+        # The job has caught its timeout, or this is one of its other threads. Every other reason to stop it is above.
+        if (started := scope.current()) is not None and started.stopped:
+            raise TaskTimeout("The task ran longer than its timeout, so it cannot start another step.")
 
     def fence(self) -> None:
         """Lock the job's row, in a transaction that locks other rows before `write()`. Raises TaskSuperseded."""
@@ -165,16 +168,31 @@ class WorkflowRun:
         if written is None:
             self._superseded()
         if written.discard_requested:
-            self.delivery.discard = True
+            self._cancel_requested = True
         if written.step is None:
-            # The step has finished without this run's knowledge. The next run replays the stored value.
+            # An earlier try was committed, but its reply was lost.
+            if not _in_transaction() and (stored := self.reload(name)) is not None:
+                return stored
+            # Roll back the caller's transaction. The next run replays the stored value.
             self.halt(StepPending(0.0, AwaitedStep(step=name)))
-        with self._lock:
-            before = self.steps.get(name)
-            self._bytes += _size(value) - (0 if before is None else _size(before.value))
-            self.steps[name] = written.step
-            self._has_progressed = True
+        self._remember(name, written.step)
         return written.step
+
+    def reload(self, name: str) -> Checkpoint | None:
+        """Read a step's row again, after a transaction whose outcome is unknown."""
+        stored = next(iter(store.load(self.delivery.id, name)), None)
+        self._remember(name, stored)
+        return stored
+
+    def _remember(self, name: str, stored: Checkpoint | None) -> None:
+        steps = self.steps
+        with self._lock:
+            if (before := steps.pop(name, None)) is not None:
+                self._bytes -= _size(before.value)
+            if stored is not None:
+                steps[name] = stored
+                self._bytes += _size(stored.value)
+                self._has_progressed = True
 
     def encode(self, name: str, value: Any) -> str:
         """Return a step's value as it is stored. Raises InvalidPayload if it cannot be stored or exceeds a limit."""
@@ -205,9 +223,20 @@ class WorkflowRun:
                 self.delivery.halt = reason
         raise self.delivery.halt
 
+    @contextlib.contextmanager
+    def in_progress(self) -> Iterator[None]:
+        """Make `finish_running_steps()` wait for the block."""
+        self._in_progress.add(call := object())
+        try:
+            yield
+        finally:
+            self._in_progress.discard(call)
+
     async def finish_running_steps(self) -> None:
         """Wait until the concurrent async steps are stored. They would run again if the run ended before that."""
-        while self.running:  # noqa: ASYNC110  (The steps may run in other event loops.)
+        if current_step.get() is not None:  # The caller would wait for its own step.
+            return
+        while self._in_progress:  # noqa: ASYNC110  (The steps may run in other event loops.)
             await asyncio.sleep(SIBLING_POLL_SECONDS)
 
     def _superseded(self) -> NoReturn:
@@ -220,8 +249,8 @@ def current_run(function: str) -> WorkflowRun:
     delivery = scope.running_job()
     if delivery is None:
         raise WorkflowError(
-            f"workflows.{function}() must be called in a task that a pgbus worker runs. Enqueue the task instead of "
-            "calling it; in tests, run it with django_pgbus.testing."
+            f"workflows.{function}() must be called in a task that pgbus runs, but none is running. Enqueue the task with "
+            "the pgbus backend instead of calling it. In tests, use django_pgbus.testing.run_workflow()."
         )
     if delivery.workflow is None:
         with _creating:
@@ -264,7 +293,18 @@ def _size(value: str | None) -> int:
     return len(value) if value.isascii() else len(value.encode())
 
 
+def _in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
 def _in_transaction() -> bool:
-    """Return whether the job's code has opened a transaction. As with atomic(durable=True), a TestCase's is ignored."""
-    blocks = connections[database()].atomic_blocks
-    return bool(blocks) and not getattr(blocks[-1], "_from_testcase", False)
+    """Return whether the job has a transaction open in any database. As for durable=True, a TestCase's is ignored."""
+    return any(
+        not getattr(block, "_from_testcase", False)
+        for connection in connections.all(initialized_only=True)
+        for block in connection.atomic_blocks
+    )

@@ -2,29 +2,263 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TypeVar, cast
+import asyncio
+import contextlib
+import inspect
+import re
+import time
+import uuid
+from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
+from typing import Any, Final, NoReturn, TypeVar, cast, overload
 
-from django.db import transaction
+from asgiref.sync import sync_to_async
+from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections, transaction
 
+from django_pgbus.checkpoints.store import Checkpoint
 from django_pgbus.conf import database
-from django_pgbus.workflows.run import current_run, current_step, decode
+from django_pgbus.exceptions import InvalidPayload, WorkflowError
+from django_pgbus.postgres.cleanup import restore_connections
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.tasks.execution.awaiting import await_uncancelled
+from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
+from django_pgbus.tasks.execution.failures import describe
+from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.tasks.execution.suspension import Suspension
+from django_pgbus.tasks.execution.timeouts import INTERRUPTS
+from django_pgbus.tasks.execution.unstorable import is_refusal
+from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode
 
 T = TypeVar("T")
 
+# Seconds to wait before each new try after a database error. Later, the job's lease has probably expired.
+RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
+_KEY_NAMESPACE: Final = uuid.UUID("5b0f6f0e-6a1c-4d0b-9c57-0f3f6d1b7a42")  # Changing it changes keys of running jobs.
+_WRITE: Final = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
+
 
 def step(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T:
-    """Call `func` and store its value, or return the value that an earlier run of this job stored under `name`."""
+    """
+    Call `func` and store its value, or return the value that an earlier run of this job stored under `name`.
+
+    `func` runs at least once: it runs again if it raises, or if the worker dies before the value is stored. With
+    `atomic=True`, it runs in the transaction that stores the value, so its database writes happen exactly once.
+    """
+    _require_function(func)
+    if inspect.iscoroutinefunction(func):
+        raise WorkflowError(f"step({name!r}) got an async function. Use `await workflows.astep()` in an async task.")
     run = current_run("step")
     stored = run.begin(name, "step")
     if stored is None:
-        token = current_step.set(name)
-        try:
-            if atomic:
-                with transaction.atomic(using=database()):
-                    stored = run.write(name, value=run.encode(name, func()), atomic=True)
-            else:
-                stored = run.write(name, value=run.encode(name, func()))
-        finally:
-            current_step.reset(token)
+        with _inside(name):
+            stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())
     return cast("T", decode(stored))
+
+
+@overload
+async def astep(name: str, func: Callable[[], Awaitable[T]], /) -> T: ...
+@overload
+async def astep(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T: ...
+async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False) -> Any:
+    """
+    See step(). `func` is called in a thread. If it returns an awaitable, that is awaited in the event loop.
+
+    With `atomic=True`, `func` must be sync, because Django has no async transactions.
+    """
+    _require_function(func)
+    if atomic and inspect.iscoroutinefunction(func):
+        raise WorkflowError(f"astep({name!r}, atomic=True) needs a sync function, got an async one.")
+    run = current_run("astep")
+
+    def start() -> Checkpoint | Awaitable[Any]:
+        if (stored := run.begin(name, "step")) is not None:
+            return stored
+        with _inside(name):
+            if atomic:
+                return _run_atomic(run, name, func)
+            value = func()
+            return value if inspect.isawaitable(value) else _store(run, name, value)
+
+    try:
+        with run.in_progress():
+            result = await sync_to_async(start)()
+            if not isinstance(result, Checkpoint):
+                with _inside(name):
+                    value = await result
+                result = await _store_uncancelled(run, name, value)
+    except Suspension:
+        await run.finish_running_steps()
+        raise
+    return decode(result)
+
+
+def idempotency_key() -> str:
+    """
+    Return a UUID, as a string, that identifies the running step. Send it to services that ignore repeated requests.
+
+    The key is the same after a retry, a crash or a redrive, and differs for every other step and job.
+    """
+    job = current_run("idempotency_key").delivery
+    if (name := current_step.get()) is None:
+        raise WorkflowError("workflows.idempotency_key() must be called inside the function of a step.")
+    # Job ids repeat between installations that may share a service, such as staging and production. The time does not.
+    return str(uuid.uuid5(_KEY_NAMESPACE, f"{job.id}/{job.enqueued_at.timestamp():.6f}/{name}"))
+
+
+def _require_function(func: object) -> None:
+    if not callable(func):
+        if inspect.iscoroutine(func):
+            func.close()
+        raise WorkflowError(
+            f"A step needs a function without arguments, got {type(func).__name__}. "
+            "Write `lambda: work(order)` instead of `work(order)`."
+        )
+
+
+@contextlib.contextmanager
+def _inside(name: str) -> Iterator[None]:
+    token = current_step.set(name)
+    try:
+        yield
+    finally:
+        current_step.reset(token)
+
+
+# --- storing a value --------------------------------------------------------------------------------
+
+
+def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
+    """Store the value of a step whose function has returned. Outlast a brief outage, or the function would run again."""
+    text = _encoded(run, name, value)
+    return _with_reconnects(partial(_write, run, name, text, atomic=False))
+
+
+async def _store_uncancelled(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
+    """Call `_store` in a thread. A cancellation is raised only after that, because the step's work is already done."""
+    storing = asyncio.ensure_future(sync_to_async(_store)(run, name, value))
+    try:
+        return await asyncio.shield(storing)
+    except asyncio.CancelledError:
+        await await_uncancelled(asyncio.gather(storing, return_exceptions=True))
+        raise
+
+
+def _encoded(run: WorkflowRun, name: str, value: Any) -> str:
+    if inspect.isawaitable(value):
+        if inspect.iscoroutine(value):
+            value.close()
+        _refuse(run, name, "It is an awaitable. Use `await workflows.astep()`, without atomic=True.", None)
+    try:
+        return run.encode(name, value)
+    except INTERRUPTS:
+        raise
+    except InvalidPayload as error:
+        _refuse(run, name, str(error), None)
+    except Exception as error:  # Encoding a lazy value or a custom mapping runs the project's code.
+        _refuse(run, name, f"Encoding it raised {type(error).__name__}.", error)
+
+
+def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool) -> Checkpoint:
+    try:
+        return run.write(name, value=text, atomic=atomic)
+    except DatabaseError as error:
+        if not is_refusal(error):
+            raise
+        # Omit the database's message, which can quote the value.
+        _refuse(run, name, f"The database refused it with SQLSTATE {sqlstate(error)}.", None)
+
+
+def _refuse(run: WorkflowRun, name: str, reason: str, cause: Exception | None) -> NoReturn:
+    """Dead-letter the job even if it catches the error, because every later run would repeat the step's effects."""
+    error = WorkflowError(f"The value of the step {name!r} cannot be stored, so the job is not retried. {reason}")
+    error.__cause__ = cause
+    run.halt(error)
+
+
+def _with_reconnects(call: Callable[[], T]) -> T:
+    """Return the result of `call`, and repeat it after temporary database errors. `call` must be safe to repeat."""
+    connection = connections[database()]
+    for delay in RECONNECT_DELAYS:
+        try:
+            return call()
+        except Exception as error:
+            is_lost = is_connection_loss(error)
+            # Reconnecting would destroy the transaction of a TestCase.
+            if connection.in_atomic_block or not (is_lost or is_conflict(error) or is_server_trouble(error)):
+                raise
+        if is_lost:
+            connection.close()
+        time.sleep(delay)
+    return call()
+
+
+# --- atomic steps -----------------------------------------------------------------------------------
+
+
+def _run_atomic(run: WorkflowRun, name: str, func: Callable[[], Any]) -> Checkpoint:
+    """Call `func` and store its value in one transaction. Rerun it after a deadlock or a serialization failure."""
+    tries = 0
+    while True:
+        tries += 1
+        stored = None
+        try:
+            with transaction.atomic(using=database()):
+                with restore_connections(database()), _refusing_uncovered_writes(name):
+                    value = func()
+                stored = _write(run, name, _encoded(run, name, value), atomic=True)
+        except INTERRUPTS:
+            raise
+        except Exception as error:
+            if stored is not None and _was_committed(run, name, error):
+                return stored
+            if not (is_conflict(error) and tries < MAX_CONFLICT_TRIES):
+                raise
+            run.check()
+        else:
+            return stored
+
+
+def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
+    """Return whether a step was committed although COMMIT or an on_commit hook raised `error`."""
+    try:
+        found = _with_reconnects(partial(run.reload, name))
+    except Error:
+        run.halt(error)
+    if found is not None:
+        report_error(f"commit of a step of {run.delivery.task}", _masked(run, error))
+        return True
+    if is_connection_loss(error):
+        # The server may still be committing, so the job must not carry on as if the step had failed. The next run sees
+        # the outcome, because requeueing the job waits for that transaction.
+        run.halt(error)
+    return False
+
+
+def _masked(run: WorkflowRun, error: Exception) -> BaseException:
+    """Return `error` for the log, or a copy without the job's sensitive values and local variables."""
+    runnable = load(run.delivery)
+    if not runnable.policy.sensitive:
+        return error
+    call = Call(run.delivery, runnable, 0.0)
+    runnable.open(call, "")
+    return describe(error, scrub=partial(runnable.scrubbed, call=call)).exc_info
+
+
+@contextlib.contextmanager
+def _refusing_uncovered_writes(name: str) -> Iterator[None]:
+    """Refuse writes to the default database if pgbus uses another one, because the step's transaction omits them."""
+    if database() == DEFAULT_DB_ALIAS:
+        yield
+        return
+
+    def refuse(execute: Callable[..., Any], sql: Any, *rest: Any) -> Any:
+        if _WRITE.match(str(sql)):
+            raise WorkflowError(
+                f"The atomic step {name!r} runs in a transaction on the database {database()!r}, but writes to "
+                f"{DEFAULT_DB_ALIAS!r}. Remove atomic=True, or use the same database for pgbus and the models."
+            )
+        return execute(sql, *rest)
+
+    with connections[DEFAULT_DB_ALIAS].execute_wrapper(refuse):
+        yield

@@ -129,6 +129,7 @@ PURGE_ARCHIVE = Statement(
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
+    RETURNING id
     """,
     locks=("archive",),
 )
@@ -144,6 +145,7 @@ PURGE_DEAD_LETTERS = Statement(
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
+    RETURNING id
     """,
     locks=("dead_letters",),
 )

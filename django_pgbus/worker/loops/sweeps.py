@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from django_pgbus.batches import sweeps as batches
 from django_pgbus.checkpoints import mailbox
+from django_pgbus.checkpoints import sweeps as checkpoints
 from django_pgbus.concurrency import sweeps as concurrency
 from django_pgbus.idempotency import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
@@ -51,7 +52,8 @@ SWEEPS: Final = (
     Sweep("delete unused semaphores", 300, tasks.SemaphoreReaper().forget, concurrency.MAX_ROWS // 2),
     Sweep("delete idle rate keys", 300, rates.delete_idle, rates.MAX_ROWS),
     Sweep("delete unused levels", 3600, sweeps.delete_unused_levels, sweeps.MAX_ROWS_PER_SWEEP),
-    Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
+    Sweep("purge archive", 60, checkpoints.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
+    Sweep("purge orphaned steps", 300, checkpoints.OrphanedSteps().purge, checkpoints.STEPS_PER_STATEMENT),
     Sweep("purge job progress", 300, progress.purge, progress.MAX_ROWS),
     Sweep("purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages"),
     Sweep("purge batches", 60, batches.purge_batches, batches.MAX_ROWS),
@@ -73,6 +75,6 @@ SWEEPS: Final = (
     Sweep("mark removed schedules", 10, schedules.mark_removed, schedules.MAX_ROWS, needs="schedules_in_code"),
     Sweep("purge removed schedules", 3600, schedules.purge_removed, schedules.MAX_ROWS),
     Sweep("purge schedule versions", 3600, schedules.purge_versions, schedules.MAX_ROWS, needs="schedules_in_code"),
-    Sweep("purge dead letters", 300, sweeps.purge_dead_letters, sweeps.MAX_ROWS_PER_SWEEP),
+    Sweep("purge dead letters", 300, checkpoints.purge_dead_letters, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge unresponsive workers", 300, purge_unresponsive_workers, sweeps.MAX_ROWS_PER_SWEEP),
 )

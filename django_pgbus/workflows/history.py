@@ -1,0 +1,66 @@
+"""Read the steps that a job has stored."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
+
+from asgiref.sync import sync_to_async
+from django.conf import settings
+from django.utils import timezone
+
+from django_pgbus.checkpoints import store
+from django_pgbus.tasks import results
+from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
+from django_pgbus.workflows.run import decode
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Step:
+    """
+    A step of a workflow that has finished or is waiting. The repr omits the value, which may be sensitive.
+
+    kind: "step", "sleep", "receive" or "gather".
+    finished_at: None while the workflow waits at this step.
+    timed_out: whether a receive ended without a message.
+    """
+
+    name: str
+    kind: str
+    value: Any = field(repr=False)
+    started_at: datetime
+    finished_at: datetime | None
+    timed_out: bool
+
+
+def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
+    """
+    Return a job's steps in the order in which they started, or an empty list if the job is unknown.
+
+    A call of step() is listed once its function has returned. Sensitive values are not masked.
+    """
+    if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
+        return []
+    id = results.job_id_of(result_or_id)
+    return [
+        Step(
+            name=stored.name,
+            kind=stored.kind,
+            value=decode(stored),
+            started_at=_project_time(stored.started_at),
+            finished_at=stored.finished_at and _project_time(stored.finished_at),
+            timed_out=stored.state == store.TIMED_OUT,
+        )
+        for stored in (() if id is None else store.load(id))
+    ]
+
+
+async def aget_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
+    """See get_steps()."""
+    return await sync_to_async(get_steps)(result_or_id)
+
+
+def _project_time(at: datetime) -> datetime:
+    return at if settings.USE_TZ or timezone.is_naive(at) else timezone.make_naive(at)
