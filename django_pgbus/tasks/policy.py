@@ -55,6 +55,8 @@ class Policy:
         """Return whether an attempt whose function raised `error` may be retried."""
         if isinstance(error, (GiveUp, *_REPLAYED, *(self.no_retry_on or ()))):
             return False
+        if isinstance(error, BaseExceptionGroup) and error.subgroup(_REPLAYED):
+            return False
         return self.retry_on is None or isinstance(error, self.retry_on)
 
 
