@@ -114,6 +114,11 @@ def without_expiry(document: str) -> str:
     return carried(document[: found.start] + document[found.end + 1 :], options_in(document).overrides())
 
 
+def after_options(document: str) -> int:
+    """Return the index at which the payload's first member after the options begins."""
+    return 1 if (found := _find(document)) is None else found.end + 1
+
+
 class _Member(NamedTuple):
     options: dict[str, Any]
     start: int

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
@@ -31,6 +32,7 @@ KEY: Final = "context"
 MAX_CONTEXT_BYTES: Final = 16_384  # for all middleware together, as JSON
 
 _QUOTED_KEY: Final = f'"{KEY}"'
+_NEVER_SHOWN: Final = re.compile(f'{_QUOTED_KEY}|"chain"')
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -155,6 +157,6 @@ def context_in(document: str) -> dict[str, Any]:
 
 
 def without_context(document: str) -> str:
-    """Return a malformed payload for display, masked from the first place where the middleware context could begin."""
-    before, key, _ = document.partition(_QUOTED_KEY)
-    return f"{before}{key}:{MASK}" if key else document
+    """Return a malformed payload for display, masked from where the middleware context or a chain's links could begin."""
+    found = _NEVER_SHOWN.search(document)
+    return f"{document[: found.end()]}:{MASK}" if found else document

@@ -10,23 +10,31 @@ Any task can call these functions. `run.py` holds the state of one run, and `che
 """
 
 from django_pgbus.exceptions import ChildFailed, ReceiveTimeout, WorkflowError
+from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
+from django_pgbus.workflows.chains import Chain, chain, ignore_previous
 from django_pgbus.workflows.history import Step, aget_steps, get_steps
 from django_pgbus.workflows.sending import asend, send
 from django_pgbus.workflows.steps import astep, idempotency_key, step
 from django_pgbus.workflows.waiting import areceive, asleep, receive, sleep
 
 __all__ = [
+    "Chain",
+    "ChainResult",
     "ChildFailed",
     "ReceiveTimeout",
     "Step",
     "WorkflowError",
+    "aget_chain",
     "aget_steps",
     "areceive",
     "asend",
     "asleep",
     "astep",
+    "chain",
+    "get_chain",
     "get_steps",
     "idempotency_key",
+    "ignore_previous",
     "receive",
     "send",
     "sleep",

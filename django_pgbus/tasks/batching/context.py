@@ -151,8 +151,9 @@ class Block:
         """Reserve ids for jobs, buffer the jobs and return their results. Return None if the block has already ended."""
         jobs = []
         for work, given, (id, at, server) in zip(works, arguments, ALLOCATE_IDS.tuples(count=len(works)), strict=True):
-            result = results.fresh(task, outcomes.Enqueued(id, at), given, alias)
-            jobs.append(BufferedJob(work=replace(work, id=id), result=result, sender=sender, server=server))
+            own_id = work.id or id  # The first link of a chain already has an id.
+            result = results.fresh(task, outcomes.Enqueued(own_id, at), given, alias)
+            jobs.append(BufferedJob(work=replace(work, id=own_id), result=result, sender=sender, server=server))
         with self._lock:
             if self.ended:
                 return None

@@ -54,7 +54,7 @@ def wait_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | ti
     (TransactionManagementError) and inside a job (RuntimeError).
     """
     id = results.job_id_of(result_or_id)
-    pauses = _pauses(result_or_id, timeout)
+    pauses = pauses_until(result_or_id, timeout)
     while (finished := _finished(result_or_id, id)) is None:
         time.sleep(next(pauses))
     return finished
@@ -67,13 +67,13 @@ async def await_for_result(result_or_id: str | int, timeout: float | timedelta) 
 async def await_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | timedelta) -> AnyTaskResult:
     """See wait_for_result(). No thread is occupied between the polls."""
     id = results.job_id_of(result_or_id)
-    pauses = _pauses(result_or_id, timeout)
+    pauses = pauses_until(result_or_id, timeout)
     while (finished := await sync_to_async(_finished, thread_sensitive=True)(result_or_id, id)) is None:
         await asyncio.sleep(next(pauses))
     return finished
 
 
-def _pauses(result_or_id: object, timeout: object) -> Iterator[float]:
+def pauses_until(result_or_id: object, timeout: object) -> Iterator[float]:
     """Check the timeout and return the pauses between polls. The iterator raises TimeoutError when time is up."""
     seconds = _checked_timeout(timeout)
     deadline = time.monotonic() + seconds
@@ -118,9 +118,14 @@ def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTas
         raise TaskResultDoesNotExist(getattr(result_or_id, "id", result_or_id))
     if found.finished_at is not None:
         return results.stored(found, alias)
+    check_may_wait()
+    return None
+
+
+def check_may_wait() -> None:
+    """Raise if the caller is inside a job or a transaction, where waiting for another job could never end."""
     _refuse_inside_job()
     _refuse_inside_transaction()
-    return None
 
 
 def _refuse_inside_job() -> None:

@@ -36,7 +36,7 @@ def with_job_options(task: AnyTask, payload: Payload) -> Payload:
     """Return the payload with the task's expiry and the options that `using()` has changed, if there are any."""
     if not (getattr(task, "overridden", None) or getattr(task, "expires", None)):
         return payload
-    return payload._replace(text=job_options.carried(payload.text, job_options.to_store(task, _due(task.run_after))))
+    return payload._replace(text=job_options.carried(payload.text, job_options.to_store(task, due_of(task))))
 
 
 def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:
@@ -54,8 +54,14 @@ def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Paylo
     return outcome
 
 
-def store_many(backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload]) -> list[ResultOrError]:
-    """Store one job per payload, in the open batch if there is one. A rejected job is returned as its error."""
+def store_many(
+    backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Sequence[Payload], *, id: int | None = None
+) -> list[ResultOrError]:
+    """
+    Store one job per payload, in the open batch if there is one. A rejected job is returned as its error.
+
+    `id` is a job id that was reserved in advance. It requires a single payload and a task that is not debounced.
+    """
     block = joined()
     # A member of a batch is not debounced, because the batch must count each of its jobs.
     if block is None and (rule := getattr(task, "debounce", None)) is not None:
@@ -67,8 +73,8 @@ def store_many(backend: BaseTaskBackend, task: AnyTask, path: str, payloads: Seq
     # Called from an on_commit hook, so the batch's transaction has already committed.
     if block is not None and block.in_hook:
         with block.reopened():
-            return insert(backend, task, path, payloads, block)
-    return insert(backend, task, path, payloads, block)
+            return insert(backend, task, path, payloads, block, id=id)
+    return insert(backend, task, path, payloads, block, id=id)
 
 
 def insert(
@@ -79,6 +85,7 @@ def insert(
     block: Block | None,
     *,
     ignore_on_conflict: bool = False,
+    id: int | None = None,
 ) -> list[ResultOrError]:
     """
     Insert one job per payload, as a member of the batch whose `with` block is `block`, if any.
@@ -89,9 +96,11 @@ def insert(
     """
     batch = None if block is None else block.id
     buffering = block is not None and block.buffers and not block.ended
-    if not declares_any(task) and not buffering:
+    if not declares_any(task) and not buffering and id is None:
         return _insert_plain(backend, task, path, payloads, batch)
     works = [_new_job(backend, task, path, one.text, bind(task, one.args, one.kwargs), batch) for one in payloads]
+    if id is not None:
+        works[0].id = id
     if block is not None:
         block.check(works)
         if (
@@ -156,10 +165,15 @@ def _new_job(
         queue=task.queue_name,
         priority=int(task.priority),
         backend=backend.alias,
-        due=_due(task.run_after),
+        due=due_of(task),
         constraints=constraints,
         batch=batch,
     )
+
+
+def due_of(task: AnyTask) -> datetime | timedelta | None:
+    """Return the task's `run_after` as it is stored."""
+    return _due(task.run_after)
 
 
 def _due(run_after: datetime | timedelta | None) -> datetime | timedelta | None:

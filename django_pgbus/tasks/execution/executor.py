@@ -40,6 +40,7 @@ from django_pgbus.tasks.execution.awaiting import (
 from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, while_handling
 from django_pgbus.tasks.execution.job_run import (
     JobRun,
+    aencoded_result,
     archived,
     encoded_result,
     forbids_retry,
@@ -172,7 +173,7 @@ class Executor:
             value = self._await_returned(run, value)
         if run.delivery.cancel_seen or run.delivery.halt is not None:
             raise run.delivery.halt or JobCancelled
-        return value, "null" if value is None else encoded_result(run, value)
+        return value, encoded_result(run, value)
 
     async def arun(self, run: JobRun) -> Outcome:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
@@ -195,7 +196,7 @@ class Executor:
                 raise JobCancelled
             if run.delivery.halt is not None:
                 raise run.delivery.halt
-            encoded = "null" if value is None else encoded_result(run, value)
+            encoded = await aencoded_result(run, value)
         except BaseException as error:
             # Check for cancellation whatever the exception is: a cancelled job's cleanup can fail, or a library can wrap
             # the error.

@@ -7,12 +7,15 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from asgiref.sync import sync_to_async
 from django.db import DatabaseError, OperationalError, connections
 
 from django_pgbus.conf import database
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.chaining import advancing, links
 from django_pgbus.tasks.execution import scope, unstorable
+from django_pgbus.tasks.execution.awaiting import await_uncancelled
 from django_pgbus.tasks.execution.failures import Scrub
 from django_pgbus.tasks.execution.run_outcomes import Outcome
 from django_pgbus.tasks.execution.runnable import Call, Runnable
@@ -53,14 +56,32 @@ class JobRun:
 
 
 def encoded_result(run: JobRun, value: Any) -> str:
-    """Return the return value as JSON. If it cannot be stored, raise InvalidPayload and prevent a retry."""
+    """
+    Return the return value as JSON, and build the next link if the job is in a chain.
+
+    If the value cannot be stored or passed to that link, raise InvalidPayload and prevent a retry.
+    """
     try:
-        return run.runnable.encoded(value)
+        text = "null" if value is None else run.runnable.encoded(value)
+        if _is_link(run.delivery):
+            run.delivery.next_link = advancing.next_job(run.delivery, text)
+        return text
     except BaseException as error:
         # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
         problem = unstorable.bad_result(error)
     run.returned = True
     raise problem
+
+
+async def aencoded_result(run: JobRun, value: Any) -> str:
+    """See encoded_result(). A link uses a thread, because the next link's key functions may query the database."""
+    if _is_link(run.delivery):
+        return await await_uncancelled(sync_to_async(encoded_result)(run, value))
+    return encoded_result(run, value)
+
+
+def _is_link(delivery: Delivery) -> bool:
+    return delivery.topic is None and links.has_chain(delivery.payload)
 
 
 def forbids_retry(run: JobRun, error: BaseException) -> bool:

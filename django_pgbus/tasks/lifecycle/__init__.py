@@ -6,6 +6,7 @@ Every state change of a job, from enqueueing to the archive.
 - `acquiring`: claim jobs and acquire their slots and keys. `event_claims` holds the steps for idempotent event handlers.
 - `pacing`: take the tokens of rate limits, and release the jobs that wait for them.
 - `completing`: store the outcome of a run (success, retry, snooze, dead letter).
+- `chaining`: enqueue the next link of a chain, as a step of storing a success.
 - `releasing`: release slots and keys, promote parked jobs, and finish batches.
 - `waking`: wake the workflows that wait for a message.
 - `recovery`: move due jobs, and requeue the jobs of workers that stopped, crashed or became unresponsive.

@@ -21,11 +21,11 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints, job_options
 from django_pgbus.tasks.execution import backoff, final_failure
-from django_pgbus.tasks.lifecycle import event_claims, waking
+from django_pgbus.tasks.lifecycle import chaining, event_claims, waking
 from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
 from django_pgbus.tasks.lifecycle.rows import FoundJobRow
-from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.tasks.outcomes import DeadLettered, Enqueued, NewJob, Rescheduled, Success
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
@@ -59,20 +59,28 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
     Archive jobs that ran successfully, and return the ids of those that this worker still had leased.
 
     For an idempotent event handler, the same transaction marks its claim on the event as completed. If another run has
-    taken over that claim, this run's result is not stored. `now` is the current monotonic time.
+    taken over that claim, this run's result is not stored. For a link of a chain, the same transaction enqueues the next
+    link. `now` is the current monotonic time.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
+    links: dict[int, NewJob] = {s.delivery.id: s.delivery.next_link for s in successes if s.delivery.next_link}
+    enqueued: list[tuple[NewJob, Enqueued]] = []
 
     def settle(ordered: Sequence[Success]) -> list[_SucceededRow]:
-        return sql.SUCCEED.tuples(
+        rows: list[_SucceededRow] = sql.SUCCEED.tuples(
             **token_arrays([s.delivery for s in ordered]),
             results=texts([s.result for s in ordered]),
             ran_for=seconds([s.ran_for for s in ordered]),
             ended_ago=seconds([max(0.0, now - s.ended) for s in ordered]),
         )
+        if links:
+            # Replace the list's contents, because this runs again after a rollback.
+            enqueued[:] = chaining.enqueue_next({id: links[id] for id, _ in rows if id in links})
+        return rows
 
     settled_now = {id for id, _ in _settle(settle, successes, succeeded=True)}
+    chaining.announce(enqueued)
     if not connections[database()].in_atomic_block:
         claims.completed.add(d for s in successes if event_claims.claims(d := s.delivery) and d.id in settled_now)
     return settled_now
@@ -184,11 +192,13 @@ def _settle(
     Store the outcomes of jobs by calling `settle`, which runs one SQL statement, and return that statement's rows.
 
     The same transaction releases the jobs' slots, keys and event claims, and updates the counts of their batches. If no
-    job has constraints or a batch, the statement runs alone, without BEGIN. With `will_run_again`, jobs that were not
-    discarded keep their slot and their `until_executed` key.
+    job has constraints, a batch or a next link, the statement runs alone, without BEGIN. With `will_run_again`, jobs that
+    were not discarded keep their slot and their `until_executed` key.
     """
     ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
-    if all(o.delivery.constraints is None and o.delivery.batch is None for o in ordered):
+    if all(
+        o.delivery.constraints is None and o.delivery.batch is None and o.delivery.next_link is None for o in ordered
+    ):
         return retrying(lambda: settle(ordered))
     constrained = {o.delivery.id for o in ordered if o.delivery.constraints is not None and o.delivery.event is None}
     claimed = {o.delivery.id: o.delivery for o in ordered if event_claims.claims(o.delivery)}

@@ -297,5 +297,6 @@ def _can_wait(outcome: Outcome) -> bool:
         and outcome.ran_for < LONG_COLLECT_SECONDS
         and delivery.constraints is None
         and delivery.batch is None
+        and delivery.next_link is None
         and not (delivery.discard or delivery.level.suspect)
     )

@@ -1,0 +1,159 @@
+"""`chain()`: run tasks one after another, and pass each result to the next task."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, Final, NamedTuple
+
+from asgiref.sync import sync_to_async
+from django.db import transaction
+
+from django_pgbus.conf import database, get_settings
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.tasks import middleware, tracing
+from django_pgbus.tasks.chaining import links
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
+from django_pgbus.tasks.constraints import declares_any
+from django_pgbus.tasks.enqueueing import storing
+from django_pgbus.tasks.sql import ALLOCATE_IDS
+from django_pgbus.workflows.calls import Call, CallLike, checked_call
+from django_pgbus.workflows.chain_results import ChainResult, result_of_enqueue
+
+MAX_LINKS: Final = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class IgnorePrevious:
+    """A link that is called with its own arguments only. Create it with `ignore_previous()`."""
+
+    call: CallLike = field(repr=False)
+
+
+class _CheckedLink(NamedTuple):
+    call: Call
+    takes_result: bool
+
+
+class Chain:
+    """A sequence of tasks. Create it with `chain()`. It is immutable, and can be enqueued any number of times."""
+
+    def __init__(self, given: Sequence[CallLike | IgnorePrevious | Chain]) -> None:
+        self._given: list[CallLike | IgnorePrevious] = [
+            link for one in given for link in (one._given if isinstance(one, Chain) else [one])
+        ]
+        if not 1 <= len(self._given) <= MAX_LINKS:
+            raise ValueError(f"A chain must have 1 to {MAX_LINKS:,} links, got {len(self._given):,}.")
+        self._links = [_checked(one, index) for index, one in enumerate(self._given)]
+
+    def __repr__(self) -> str:
+        return f"<Chain {' -> '.join(link.call.path for link in self._links)}>"
+
+    def enqueue(self, /, *args: Any, **kwargs: Any) -> ChainResult:
+        """
+        Enqueue the first link in the caller's transaction.
+
+        `args` go before that link's own arguments, and `kwargs` override its own. Invalid arguments raise InvalidPayload
+        before any SQL.
+        """
+        own = self._links[0].call
+        first = checked_call((own.task, [*args, *own.payload.args], own.payload.kwargs | kwargs), "links[0]")
+        first.backend.validate_task(first.task)
+        remaining = tuple(_stored(link) for link in self._links[1:])
+        _check_size(remaining)
+        context = middleware.capture()
+        trace = tracing.Sending(operation="send", destination=first.task.queue_name, task=first.path)
+        # One transaction, because a standby that is promoted between the two statements could issue the ids again.
+        with tracing.sending(trace), transaction.atomic(using=database()):
+            ids = tuple(id for id, _, _ in ALLOCATE_IDS.tuples(count=len(self._links)))
+            result = _store_first(first, links.StoredChain(ids, remaining), context, trace.headers)
+            trace.id = result.id
+            return result_of_enqueue(result, ids)
+
+    async def aenqueue(self, /, *args: Any, **kwargs: Any) -> ChainResult:
+        """See enqueue()."""
+        return await sync_to_async(lambda: self.enqueue(*args, **kwargs), thread_sensitive=True)()
+
+
+def chain(*links: CallLike | IgnorePrevious | Chain) -> Chain:
+    """
+    Return a chain of tasks. Each link is enqueued in the transaction that records the success of the one before it.
+
+    A link is `task`, `(task, args)`, `(task, args, kwargs)`, `ignore_previous(...)` or another chain. It gets the previous
+    result as its first positional argument. A link that could be rejected when its turn comes raises InvalidTask now.
+    """
+    return Chain(links)
+
+
+def ignore_previous(task: AnyTask, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None) -> IgnorePrevious:
+    """Return a link for `chain()` that does not get the previous link's result."""
+    return IgnorePrevious((task, args, {} if kwargs is None else kwargs))
+
+
+def _checked(given: CallLike | IgnorePrevious, index: int) -> _CheckedLink:
+    takes_result = not isinstance(given, IgnorePrevious)
+    where = f"links[{index}]"
+    try:
+        # The first link's signature is checked by enqueue(), which supplies more of its arguments.
+        leading = int(takes_result) if index else None
+        call = checked_call(given.call if isinstance(given, IgnorePrevious) else given, where, leading=leading)
+    except InvalidPayload as error:
+        if index and takes_result and isinstance(error, TypeError):
+            error.args = (f"{error} The previous result is passed first; use ignore_previous() to leave it out.",)
+        raise
+    if problem := _problem(call.task, is_first=not index):
+        raise InvalidTask(f"{where}: {call.path} {problem}. Use a plain task that enqueues it.")
+    return _CheckedLink(call, takes_result)
+
+
+def _problem(task: AnyTask, *, is_first: bool) -> str | None:
+    """Return why a task cannot be this link, or None if it can."""
+    if getattr(task, "debounce", None) is not None:
+        return "is debounced, so its job could be merged with one of another chain"
+    if is_first:
+        return None
+    if getattr(task, "unique", None) is not None:
+        return "is unique, so it could be rejected when the previous link ends"
+    if (limit := getattr(task, "limit", None)) is not None and limit.on_conflict != "block":
+        return (
+            f"has a limit with on_conflict={limit.on_conflict!r}, so it could be rejected when the previous link ends"
+        )
+    return None
+
+
+def _stored(link: _CheckedLink) -> links.Link:
+    task = link.call.task
+    due = storing.due_of(task)
+    return links.Link(
+        task=link.call.path,
+        queue=task.queue_name,
+        priority=int(task.priority),
+        backend=task.backend,
+        payload=storing.with_job_options(task, link.call.payload).text,
+        takes_result=link.takes_result,
+        limited=declares_any(task),
+        due_in=max(0.0, due.total_seconds()) if isinstance(due, timedelta) else None,
+        due_at=max(0.0, due.timestamp()) if isinstance(due, datetime) else None,
+    )
+
+
+def _check_size(remaining: Sequence[links.Link]) -> None:
+    size, limit = sum(len(link.payload.encode()) for link in remaining), get_settings().MAX_PAYLOAD_BYTES
+    if size > limit:
+        raise InvalidPayload(
+            f"The arguments of the links after the first take {size:,} bytes as JSON; PGBUS['MAX_PAYLOAD_BYTES'] allows "
+            f"{limit:,} for all of them together. Store the data and pass its key.",
+            path="links",
+        )
+
+
+def _store_first(first: Call, stored: links.StoredChain, context: str, headers: Mapping[str, str]) -> AnyTaskResult:
+    payload = storing.with_job_options(
+        first.task, first.payload._replace(text=links.carried(first.payload.text, stored))
+    )
+    payload = payload._replace(text=tracing.carried(middleware.carried(payload.text, context), headers))
+    (outcome,) = storing.store_many(first.backend, first.task, first.path, [payload], id=stored.ids[0])
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
