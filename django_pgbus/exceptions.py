@@ -7,7 +7,9 @@ GiveUp are not errors of pgbus: a task raises them to run again later, or to fai
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import timedelta
+from typing import Any, NamedTuple
 
 from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
@@ -142,8 +144,27 @@ class ReceiveTimeout(PgbusError):
     """No message arrived before the timeout of `workflows.receive()`. Unless it is caught, the job is not retried."""
 
 
+class FailedChild(NamedTuple):
+    """A child job that did not succeed, as listed in `ChildFailed.failures`."""
+
+    position: int | None  # its index in the calls; None for a job that a child added to the batch
+    id: str
+    task: str | None  # the task's import path; None if the job is missing
+    state: str  # "dead" (a dead letter), "cancelled", "expired", or "missing" if the job was deleted
+    error: str | None  # the import path of its last exception's class, if it raised one
+
+
 class ChildFailed(PgbusError):
-    """A child job of `workflows.gather()` did not succeed. Unless it is caught, the job is not retried."""
+    """
+    A child job of `workflows.gather()` did not succeed. Unless it is caught, the job is not retried.
+
+    `results` has one result per call, with None for a failed child. `failures` has a `FailedChild` for each of those.
+    """
+
+    def __init__(self, message: str = "", *, results: Sequence[Any] = (), failures: Sequence[FailedChild] = ()) -> None:
+        super().__init__(message)
+        self.results = list(results)
+        self.failures = list(failures)
 
 
 class GiveUp(Exception):

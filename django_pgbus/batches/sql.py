@@ -151,7 +151,8 @@ FINISH = Statement(
     WHERE batch.id = %(id)s::bigint
       AND batch.finished_at IS NULL
     RETURNING batch.id, batch.description, batch.properties::text AS properties, batch.callbacks::text AS callbacks,
-              batch.total, batch.succeeded, batch.failed
+              batch.total, batch.succeeded, batch.failed,
+              EXISTS (SELECT FROM pgbus_steps AS step WHERE step.batch_id = batch.id) AS awaited -- by a workflow
     """,
     locks=("batches",),
     again=("batches",),

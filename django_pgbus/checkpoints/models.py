@@ -26,6 +26,9 @@ class StoredStep(models.Model):
     class Meta:
         db_table = "pgbus_steps"
         default_permissions = ()
+        indexes = [
+            models.Index(fields=["batch_id"], name="pgbus_steps_batch", condition=models.Q(batch_id__isnull=False)),
+        ]
 
     def __str__(self) -> str:
         return f"#{self.job_id}: {self.name}"

@@ -149,13 +149,16 @@ def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None
     return [id for (id,) in rows]
 
 
-def discard(ids: Sequence[int]) -> dict[int, int | None]:
+def discard(ids: Sequence[int]) -> tuple[dict[int, int | None], list[int]]:
     """
-    Discard and archive jobs that wait for a slot or a uniqueness key. Return {job id: batch id} for those found.
+    Discard and archive jobs that wait for a slot or a uniqueness key.
+
+    Return {job id: batch id} for those found, and the ids of the workflows among them that have child jobs.
 
     Locks: blocked_executions.
     """
-    return dict(sql.DISCARD.tuples(ids=list(ids))) if ids else {}
+    rows = sql.DISCARD.rows(ids=list(ids)) if ids else []
+    return {row.id: row.batch_id for row in rows}, [row.id for row in rows if row.is_parent]
 
 
 def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:

@@ -30,7 +30,15 @@ class Migration(migrations.Migration):
                 ("started_at", models.DateTimeField()),
                 ("finished_at", models.DateTimeField(null=True)),
             ],
-            options={"db_table": "pgbus_steps", "default_permissions": ()},
+            options={
+                "db_table": "pgbus_steps",
+                "default_permissions": (),
+                "indexes": [
+                    models.Index(
+                        condition=models.Q(("batch_id__isnull", False)), fields=["batch_id"], name="pgbus_steps_batch"
+                    )
+                ],
+            },
         ),
         migrations.CreateModel(
             name="WorkflowWait",

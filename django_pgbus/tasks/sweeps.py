@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.batches import counts
+from django_pgbus.checkpoints import children
 from django_pgbus.concurrency import parked, sql
 from django_pgbus.concurrency.sweeps import delete_unused_semaphores, reap_slots
 from django_pgbus.conf import get_settings
@@ -136,6 +137,30 @@ class BatchFinisher:
             ids = counts.unfinished(self._after, IDS_PER_PAGE)
             self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
             count += lifecycle.finish_batches(ids) + lifecycle.repair_batches(ids)
+            if not self._after:
+                break
+        return count
+
+
+class ChildCanceller:
+    """Cancels the children of discarded workflows, in case the process that discarded the parent did not get to them."""
+
+    def __init__(self) -> None:
+        self._after = 0
+
+    def sweep(self) -> int:
+        """
+        Check the parents of the next unfinished batches, and return how many jobs were cancelled in separate transactions.
+
+        Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
+        `lifecycle.let_in` and `lifecycle.finish_batches`.
+        """
+        count = 0
+        for _ in range(MAX_PAGES):
+            ids = counts.unfinished(self._after, IDS_PER_PAGE)
+            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
+            if parents := children.discarded_parents(ids):
+                count += lifecycle.cancel_children(parents)
             if not self._after:
                 break
         return count

@@ -9,9 +9,10 @@ Durable workflows: tasks whose finished steps are stored, and skipped when the j
 Any task can call these functions. `run.py` holds the state of one run, and `checkpoints/` the tables.
 """
 
-from django_pgbus.exceptions import ChildFailed, ReceiveTimeout, WorkflowError
+from django_pgbus.exceptions import ChildFailed, FailedChild, ReceiveTimeout, WorkflowError
 from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
 from django_pgbus.workflows.chains import Chain, chain, ignore_previous
+from django_pgbus.workflows.gathering import agather, gather
 from django_pgbus.workflows.history import Step, aget_steps, get_steps
 from django_pgbus.workflows.sending import asend, send
 from django_pgbus.workflows.steps import astep, idempotency_key, step
@@ -21,9 +22,11 @@ __all__ = [
     "Chain",
     "ChainResult",
     "ChildFailed",
+    "FailedChild",
     "ReceiveTimeout",
     "Step",
     "WorkflowError",
+    "agather",
     "aget_chain",
     "aget_steps",
     "areceive",
@@ -31,6 +34,7 @@ __all__ = [
     "asleep",
     "astep",
     "chain",
+    "gather",
     "get_chain",
     "get_steps",
     "idempotency_key",

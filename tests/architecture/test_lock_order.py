@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import json
 import re
 import uuid
 from collections.abc import Callable
@@ -25,6 +26,7 @@ from django_pgbus.models import (
     RateLimit,
     Semaphore,
     Slot,
+    StoredStep,
     StreamLog,
     UniquenessKey,
 )
@@ -165,6 +167,24 @@ class World:
         assert batch.id is not None
         return batch.id
 
+    def parent_of(self, *ids: int) -> int:
+        """Return a discarded workflow that was waiting for these jobs."""
+        (parent,) = put()
+        lifecycle.discard([parent])
+        StoredStep.objects.create(
+            job_id=parent,
+            name="children",
+            kind="gather",
+            number=1,
+            state="waiting",
+            value=json.dumps({"children": ids}),
+            batch_id=self.deserted,
+            atomic=False,
+            delivery=1,
+            started_at=timezone.now(),
+        )
+        return parent
+
     def make_room(self) -> None:
         """Let slot and key of `gone` be free, without anybody having looked."""
         Slot.objects.filter(message_id=self.gone.id).delete()
@@ -178,6 +198,7 @@ class World:
         Slot.objects.create(message_id=10**15, key="lost", ordinal=1, duration=900)
         UniquenessKey.objects.create(key="lost", message_id=10**15, strategy="until_executed", queue="default")
         Semaphore.objects.create(key="unused", capacity=1)
+        self.parent_of(self.ready)
         self._fill_logs()
         self._leave_a_group(old)
         with dying_after_commit():
@@ -272,6 +293,7 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "give_up": lambda w: give_up(w.running, w.marked, w.limited_running, w.event_running),
     "settled_before": lambda w: lifecycle.settled_before([w.running, w.done]),
     "discard": lambda w: lifecycle.discard([*w.all, w.handed_back, w.event_back]),
+    "cancel_children": lambda w: lifecycle.cancel_children([w.parent_of(*w.all, w.handed_back, w.event_back)]),
     "discard_dead": lambda w: lifecycle.discard_dead([w.dead.id]),
     "discard_queued": lambda w: lifecycle.discard_queued([*w.all, w.handed_back, w.event_back]),
     "fail_timed_out": lambda w: lifecycle.fail_timed_out(

@@ -365,7 +365,10 @@ DISCARD = Statement(
     SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
            event_id, topic, enqueued_at, 'discarded'
     FROM gone
-    RETURNING id, batch_id
+    RETURNING id, batch_id,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent
     """,
     locks=("blocked_executions",),
 )

@@ -118,16 +118,31 @@ NOTIFY_ONE = Statement(
     """
 )
 
+# Keeps the children of a workflow until it has stored their results. A redriven child has left its batch, so it is found
+# in the step's list of ids. That list is read at most once, and only for a job that may have been redriven.
 PURGE_ARCHIVE = Statement(
     sql="""
     DELETE FROM pgbus_archive
     WHERE id = ANY (ARRAY(
         SELECT id
-        FROM pgbus_archive
+        FROM pgbus_archive AS job
         WHERE finished_at < statement_timestamp() - %(age)s::interval
+          AND CASE
+                  WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
+                      SELECT FROM pgbus_steps AS step WHERE step.batch_id = job.batch_id AND step.state <> 'done' OFFSET 0
+                  )
+                  WHEN job.errors IS NOT NULL AND job.delivery > job.attempts THEN job.id <> ALL (ARRAY(
+                      SELECT json_array_elements_text(step.value::json -> 'children')::bigint
+                      FROM pgbus_steps AS step
+                      WHERE step.batch_id IS NOT NULL
+                        AND step.state <> 'done'
+                        AND step.started_at < statement_timestamp() - %(age)s::interval
+                  ))
+                  ELSE true
+              END
         ORDER BY finished_at
         LIMIT %(limit)s::int
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF job SKIP LOCKED
     ))
     RETURNING id
     """,

@@ -2,6 +2,7 @@
 
 from django_pgbus.postgres import Statement
 
+# `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
 DISCARD_READY = Statement(
     sql="""
     WITH mine AS (
@@ -23,7 +24,10 @@ DISCARD_READY = Statement(
     SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
            event_id, topic, enqueued_at, 'discarded'
     FROM gone
-    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent
     """,
     locks=("messages",),
 )
@@ -48,7 +52,10 @@ DISCARD_DELAYED = Statement(
     SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
            event_id, topic, enqueued_at, 'discarded'
     FROM gone
-    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent
     """,
     locks=("delayed",),
 )
@@ -201,7 +208,10 @@ DISCARD_DEAD = Statement(
            event_id, topic, enqueued_at,
            'discarded', 'It was a dead letter.', worker, started_at
     FROM gone
-    RETURNING id
+    RETURNING id,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent
     """,
     locks=("dead_letters",),
 )

@@ -55,6 +55,7 @@ class Block:
     id: the batch's id, once it is stored.
     key: the batch's uniqueness key in its stored form.
     refused: the error, if the batch was dropped because its key is held.
+    drops_jobs: False if a rejected job is returned as its error even if its `on_conflict` option would drop it.
     buffers: True for an async block, which stores its jobs when it ends. A sync block stores each job immediately.
     """
 
@@ -64,6 +65,7 @@ class Block:
         self.key = key
         self.buffers = buffers
         self.refused: JobNotUnique | None = None
+        self.drops_jobs = True
         self.ended = False
         self.in_hook = False  # True if this block was created by for_hook(), to run an on_commit hook
         self.outer: Block | None = None  # the enclosing block, if this one was opened inside an on_commit hook

@@ -18,6 +18,7 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.batches import counts, sql
+from django_pgbus.checkpoints import children, mailbox
 from django_pgbus.conf import database
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.keys import shown, stored
@@ -100,9 +101,11 @@ def reopen(id: int) -> bool:
     return bool(sql.REOPEN.tuples(id=id))
 
 
-def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
+def finish(ids: Iterable[int]) -> tuple[int, list[str], list[str]]:
     """
-    Finish each of these batches that has no outstanding jobs. Return their number and the freed uniqueness keys.
+    Finish each of these batches that has no outstanding jobs.
+
+    Return their number, the freed uniqueness keys, and the message keys of the workflows that wait for them.
 
     Each batch is finished in a separate transaction, which also enqueues its callbacks. The counts are checked again
     afterwards, because a worker that ended a job meanwhile found the batch locked and did not try to finish it.
@@ -110,7 +113,7 @@ def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
     pending_ids = set(ids)
-    finished, freed = 0, []
+    finished, freed, to_wake = 0, [], []
     for _ in range(MAX_ROUNDS):
         unfinished = [one for one in counts.totals(pending_ids) if one.finished_at is None] if pending_ids else []
         ended = [one.id for one in unfinished if not one.outstanding]
@@ -131,17 +134,19 @@ def finish(ids: Iterable[int]) -> tuple[int, list[str]]:
             freed += found
             if row is not None:
                 finished += 1
+                if row.awaited:
+                    to_wake.append(children.wake_key(id))
                 signals.batch_finished.send_robust(
                     sender=None, id=row.id, total=row.total, succeeded=row.succeeded, failed=row.failed
                 )
         if not locked:
             break  # Other processes have locked all these batches, and will check them again.
         pending_ids &= {one.id for one in unfinished}
-    return finished, freed
+    return finished, freed, to_wake
 
 
 @contextmanager
-def _read_committed() -> Iterator[None]:
+def read_committed() -> Iterator[None]:
     """
     Begin a READ COMMITTED transaction, whatever isolation level the project uses.
 
@@ -159,7 +164,7 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
     """Try to finish a batch. Return its row (None if unfinished), the released keys, and whether the lock was acquired."""
 
     def transition() -> tuple[Any, list[str], bool]:
-        with _read_committed():
+        with read_committed():
             if not counts.lock_unfinished([id]):
                 return None, [], False
             if counts.fold(id).outstanding:
@@ -167,6 +172,8 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
             row = counts.finish(id)
             freed = keys.free([id])
             _enqueue_callbacks(row)
+            if row.awaited:
+                mailbox.post(children.wake_key(id))
             return row, freed, True
 
     return retrying(transition)
@@ -208,7 +215,7 @@ def count_lost(ids: Iterable[int]) -> list[int]:
     suspected = counts.missing_members(sorted(ids))
 
     def transition(id: int) -> int:
-        with _read_committed():
+        with read_committed():
             missing = counts.missing_members(counts.lock_unfinished([id]))
             counts.lost(missing)
             return missing.get(id, 0)

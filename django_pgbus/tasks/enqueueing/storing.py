@@ -103,6 +103,7 @@ def insert(
         works[0].id = id
     if block is not None:
         block.check(works)
+        ignore_on_conflict |= not block.drops_jobs
         if (
             block.buffers
             and (buffered := block.buffer(task, works, payloads, backend.alias, type(backend))) is not None

@@ -28,6 +28,7 @@ from django_pgbus.tasks.lifecycle.completing import fail_timed_out, give_up, put
 from django_pgbus.tasks.lifecycle.debouncing import enqueue_debounced
 from django_pgbus.tasks.lifecycle.enqueueing import enqueue, enqueue_many, enter, redrive
 from django_pgbus.tasks.lifecycle.operations import (
+    cancel_children,
     discard,
     discard_dead,
     discard_parked,
@@ -75,6 +76,7 @@ __all__ = [
     "Rescheduled",
     "RunNow",
     "Success",
+    "cancel_children",
     "claim",
     "discard",
     "discard_dead",

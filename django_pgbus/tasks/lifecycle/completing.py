@@ -23,9 +23,10 @@ from django_pgbus.tasks import constraints, job_options
 from django_pgbus.tasks.execution import backoff, final_failure
 from django_pgbus.tasks.lifecycle import chaining, event_claims, waking
 from django_pgbus.tasks.lifecycle.acquiring import _lock_leased, _park_request
+from django_pgbus.tasks.lifecycle.operations import cancel_children_after_commit
 from django_pgbus.tasks.lifecycle.releasing import let_in_after_commit, settled
 from django_pgbus.tasks.lifecycle.rows import FoundJobRow
-from django_pgbus.tasks.outcomes import DeadLettered, Enqueued, NewJob, Rescheduled, Success
+from django_pgbus.tasks.outcomes import EXPIRED, DeadLettered, Enqueued, NewJob, Rescheduled, Success
 from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
@@ -167,7 +168,11 @@ def give_up(gave_up: Sequence[DeadLettered], now: float) -> dict[int, bool]:
             ended_ago=[max(0.0, now - g.ended) for g in ordered],
         )
 
-    return {id: discarded for id, discarded, _ in _settle(settle, gave_up)}
+    ended = {id: discarded for id, discarded, _ in _settle(settle, gave_up)}
+    # An expired job can have children only if it has run.
+    expired = [g.delivery for g in gave_up if g.reason == EXPIRED and g.delivery.id in ended]
+    cancel_children_after_commit([one.id for one in expired if one.delivery > 1 or one.workflow is not None])
+    return ended
 
 
 class _ClaimsLost(Exception):

@@ -10,6 +10,7 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.batches import counts
+from django_pgbus.checkpoints import children
 from django_pgbus.concurrency import parked, slots
 from django_pgbus.conf import database
 from django_pgbus.idempotency import claims
@@ -29,7 +30,7 @@ from django_pgbus.tasks.sql import FIND
 from django_pgbus.uniqueness import keys
 
 MAX_SLOTS_PER_RELEASE: Final = 10_000  # the most concurrency slots that one call frees for a key
-MAX_DISCARDS_PER_TRANSACTION: Final = 500  # when discarding all jobs that wait for one concurrency or uniqueness key
+MAX_DISCARDS_PER_TRANSACTION: Final = 500  # when discarding a workflow's children, or all jobs that wait for one key
 
 
 def run_now(ids: Iterable[int]) -> RunNow:
@@ -92,20 +93,61 @@ def discard(ids: Iterable[int], *, force: bool = False) -> Discarded:
     Archive waiting jobs as discarded, request a discard for running jobs, and report what happened to each.
 
     A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. If a job moves
-    to another table during the call, the discard is tried again.
+    to another table during the call, the discard is tried again. The children of a workflow are cancelled after the commit.
 
     Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
     """
+    outcome, parents = _discard(ids, force=force)
+    # A running job may have committed its children while the request waited for its row, so check all of them.
+    cancel_children_after_commit(parents | outcome.marked, force=force)
+    return outcome
+
+
+def cancel_children_after_commit(parents: Collection[int], *, force: bool = False) -> None:
+    """
+    Cancel the descendants of these jobs after the caller's transaction commits, or now if there is none.
+
+    Locking the children in that transaction would break the lock order. If the process dies first, a sweep cancels them.
+
+    Locks: none.
+    """
+    if parents:
+        wake.once_committed(lambda: cancel_children(parents, force=force))
+
+
+def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
+    """
+    Cancel the children that these jobs wait for, their children and so on, and return how many were cancelled.
+
+    Each chunk of jobs is discarded in a separate transaction.
+
+    Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
+    """
+    count, pending = 0, [list(parents)]
+    while pending:
+        ids = children.of_parents(pending.pop())
+        for start in range(0, len(ids), MAX_DISCARDS_PER_TRANSACTION):
+            chunk = ids[start : start + MAX_DISCARDS_PER_TRANSACTION]
+            outcome, _ = _discard(chunk, force=force)
+            count += len(outcome.settled) + len(outcome.marked)
+            pending.append(chunk)
+    return count
+
+
+def _discard(ids: Iterable[int], *, force: bool) -> tuple[Discarded, set[int]]:
+    """Discard jobs without their children. Also return the ids of the archived jobs that have children."""
     asked = frozenset(ids)
     wanted = sorted(asked)
     gone: set[int] = set()
     marked: set[int] = set()
+    parents: set[int] = set()
     for _ in range(3):
         if not wanted:
             break
-        now_gone, now_marked = retrying(lambda: _discard_once(wanted, force=force))  # noqa: B023
+        now_gone, now_marked, now_parents = retrying(lambda: _discard_once(wanted, force=force))  # noqa: B023
         gone |= now_gone
         marked |= now_marked
+        parents |= now_parents
         if wanted := sorted(asked - gone - marked):
             # Some jobs were not found. Check without locking whether they have just moved to another table, and retry
             # only those. A retry locks `pgbus_messages` after other tables, against the lock order, so it runs only when
@@ -113,25 +155,27 @@ def discard(ids: Iterable[int], *, force: bool = False) -> Discarded:
             wanted = [row.id for row in sql.WAITING_OR_RUNNING.rows(ids=wanted)]
     if marked:
         wake.once_committed(lambda: wake.notify([wake.CANCELLED]))
-    return Discarded(settled=frozenset(gone), marked=frozenset(marked - gone), gone=asked - gone - marked)
+    return Discarded(settled=frozenset(gone), marked=frozenset(marked - gone), gone=asked - gone - marked), parents
 
 
-def _discard_once(wanted: list[int], *, force: bool) -> tuple[set[int], set[int]]:
+def _discard_once(wanted: list[int], *, force: bool) -> tuple[set[int], set[int], set[int]]:
     with transaction.atomic(using=database()):
         waiting: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted)
         marked = {row.id for row in sql.MARK_DISCARD.rows(ids=wanted)}
         if force and marked:
             sql.MARK_INTERRUPT.count(ids=sorted(marked))
-        waiting += sql.DISCARD_DELAYED.rows(ids=wanted)
+        if rest := [id for id in wanted if id not in marked]:
+            waiting += sql.DISCARD_DELAYED.rows(ids=rest)
         constrained = sorted(row.id for row in waiting if row.constrained)
         freed = slots.free(constrained)
-        discarded = parked.discard([id for id in wanted if id not in marked])
+        discarded, parents = parked.discard(rest)
         freed += slots.free(sorted(discarded))  # A job keeps its slot while it waits for a rate limit.
         batches = [*(row.batch_id for row in waiting), *discarded.values()]
         unique_keys = keys.free(sorted([*constrained, *discarded]))
         claims.release([(row.id, row.delivery) for row in waiting if row.event_id is not None and row.constrained])
         let_in_after_commit(freed, unique_keys, counts.settled(failed=batches))
-        return {*(row.id for row in waiting), *discarded}, marked
+        parents += [row.id for row in waiting if row.is_parent]
+        return {*(row.id for row in waiting), *discarded}, marked, set(parents)
 
 
 def discard_queued(ids: Iterable[int]) -> list[int]:
@@ -149,6 +193,7 @@ def discard_queued(ids: Iterable[int]) -> list[int]:
             freed, unique_keys = slots.free(constrained), keys.free(constrained)
             claims.release([(row.id, row.delivery) for row in gone if row.event_id is not None and row.constrained])
             let_in_after_commit(freed, unique_keys, counts.settled(failed=[row.batch_id for row in gone]))
+            cancel_children_after_commit([row.id for row in gone if row.is_parent])
             return sorted(row.id for row in gone)
 
     return retrying(transition)
@@ -169,7 +214,9 @@ def discard_parked(
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            gone = parked.discard(parked.of_key(waits_for, stored(key), highest, MAX_DISCARDS_PER_TRANSACTION, seen_at))
+            ids = parked.of_key(waits_for, stored(key), highest, MAX_DISCARDS_PER_TRANSACTION, seen_at)
+            gone, parents = parked.discard(ids)
+            cancel_children_after_commit(parents)
             freed = slots.free(sorted(gone)) if waits_for == "rate" else []
             let_in_after_commit(freed, keys.free(sorted(gone)), counts.settled(failed=gone.values()))
             return len(gone)
@@ -183,7 +230,9 @@ def discard_parked(
 def discard_dead(ids: Iterable[int]) -> list[int]:
     """Archive dead letters as discarded, and return the ids of those that existed. Locks: dead_letters."""
     wanted = sorted(set(ids))
-    return [row.id for row in retrying(lambda: sql.DISCARD_DEAD.rows(ids=wanted))]
+    rows = retrying(lambda: sql.DISCARD_DEAD.rows(ids=wanted))
+    cancel_children_after_commit([row.id for row in rows if row.is_parent])
+    return [row.id for row in rows]
 
 
 def find(id: int) -> FoundJobRow | None:

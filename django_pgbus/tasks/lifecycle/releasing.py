@@ -23,6 +23,7 @@ from django_pgbus.postgres.lock_timeout import all_or_each, set_lock_timeout
 from django_pgbus.queues import queue, sql, wake
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.batching import finish
+from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.tasks.lifecycle.rows import (
     DiscardedRow,
     LeaseStateRow,
@@ -159,7 +160,9 @@ def finish_batches(ids: Iterable[int]) -> int:
 
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
-    finished, freed = finish.finish(ids)
+    finished, freed, to_wake = finish.finish(ids)
+    if to_wake:
+        waking.wake_after_commit(to_wake)
     let_in_after_commit((), freed)
     return finished
 

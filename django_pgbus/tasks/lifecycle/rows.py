@@ -40,6 +40,7 @@ class DiscardedRow(Protocol):
     constrained: bool
     batch_id: int | None
     event_id: UUID | None
+    is_parent: bool  # whether the job is a workflow with child jobs; not returned by DISCARD_MARKED
 
 
 class LeaseStateRow(Protocol):

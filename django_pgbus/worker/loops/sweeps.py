@@ -44,6 +44,7 @@ SWEEPS: Final = (
     Sweep("promote waiting jobs", 5, tasks.PromotionSweep().sweep, tasks.IDS_PER_PAGE, needs="waiting"),
     Sweep("finish batches", 5, tasks.BatchFinisher().sweep, needs="batches"),
     Sweep("wake workflows", 5, waking.wake_missed, waking.SPARE_WAITS, needs="unchecked_waits"),
+    Sweep("cancel orphaned children", 60, tasks.ChildCanceller().sweep, needs="batches"),
     Sweep("free orphaned slots", 60, tasks.SlotReaper().reap, needs="slots"),
     Sweep("free orphaned job keys", 60, tasks.KeyReaper().reap, needs="keys"),
     Sweep("free orphaned batch keys", 60, tasks.free_batch_keys, tasks.KEYS_PER_PAGE, needs="keys"),

@@ -1,0 +1,335 @@
+"""Running child jobs with gather()."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import uuid
+from datetime import date, timedelta
+from unittest import mock
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+
+from django_pgbus import Batch, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
+from django_pgbus.exceptions import ConcurrencyLimitExceeded
+from django_pgbus.models import Archived, DeadLetter, Message, WorkflowMessage
+from django_pgbus.models import Batch as BatchRow
+from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.lifecycle import waking
+from django_pgbus.workflows import ChildFailed, WorkflowError, gathering
+from django_pgbus.workflows.calls import checked_call
+from tests import constrained
+from tests.line import COMMITTED, make_due
+from tests.sessions import execute
+from tests.workflows.families import (
+    SCRIPT,
+    adds_a_job,
+    children_of,
+    echo,
+    error_of,
+    finished,
+    limited_parent,
+    run,
+    script,  # noqa: F401
+    start,
+    state_of,
+    tree,
+)
+
+pytestmark = [COMMITTED, pytest.mark.usefixtures("script")]
+
+
+def echoes(*values):
+    return [(echo, [value]) for value in values]
+
+
+def catching(calls):
+    def body():
+        try:
+            return workflows.gather("all", calls)
+        except ChildFailed as error:
+            return {"results": error.results, "failures": [list(one) for one in error.failures]}
+
+    return body
+
+
+def age_everything():
+    execute("UPDATE pgbus_archive SET finished_at = finished_at - interval '1000 days'")
+    execute("UPDATE pgbus_steps SET started_at = started_at - interval '1001 days'")
+
+
+def test_results_keep_the_order_and_types_of_the_calls():
+    values = [uuid.uuid4(), date(2030, 1, 2)]
+    urgent = echo.using(priority=10)
+    job = start([(echo, [values[0]]), (urgent, (), {"value": values[1]}), echo, [urgent, [3]]])
+    assert state_of(job) == {"delayed"}
+    assert finished(job) == [*values, None, 3]
+    assert lifecycle.find(int(job.id)).attempts == 1
+    assert not WorkflowMessage.objects.exists()
+
+
+def test_an_empty_list_does_not_wait():
+    job = start([])
+    assert (state_of(job), finished(job), BatchRow.objects.count()) == ({"succeeded"}, [], 0)
+
+
+def test_a_replay_ignores_its_calls():
+    job = start(call for call in echoes(1, 2))
+    changed = iter(echoes(7, 8, 9))
+    SCRIPT["body"] = lambda: workflows.gather("all", changed)
+    assert finished(job) == [1, 2]
+    assert len(list(changed)) == 3
+
+
+def test_waking_early_enqueues_nothing():
+    job = start(echoes(1))
+    lifecycle.run_now([int(job.id)])
+    run("default")
+    assert (state_of(job), Message.objects.count()) == ({"delayed"}, 1)
+    assert finished(job) == [1]
+
+
+def test_the_parent_finds_a_batch_that_finished_without_a_message():
+    job = start(echoes(1))
+    with mock.patch("django_pgbus.checkpoints.mailbox.post"), mock.patch.object(waking, "wake_after_commit"):
+        run()
+    assert state_of(job) == {"delayed"}
+    make_due(int(job.id))
+    assert finished(job) == [1]
+
+
+def test_the_number_of_statements_does_not_depend_on_the_number_of_children():
+    def statements(count):
+        with CaptureQueriesContext(connection) as queries:
+            start([(echo, [1]), (other, [2])] * count)
+        return sum("INSERT INTO pgbus_messages" in query["sql"] for query in queries)
+
+    other = echo.using(priority=1)
+    assert statements(200) == statements(1) > 0
+
+
+@task
+async def gathers_twice():
+    async with asyncio.TaskGroup() as group:
+        both = [group.create_task(workflows.agather(name, echoes(name))) for name in "ab"]
+    return [one.result() for one in both]
+
+
+def test_async_gathers():
+    assert finished(gathers_twice.enqueue()) == [["a"], ["b"]]
+
+
+def test_a_child_can_be_a_workflow_and_a_parent_a_batch_member():
+    with Batch() as batch:
+        job = tree.enqueue(2)
+    run("default")
+    assert (batch.progress().total, batch.progress().finished_at) == (1, None)
+    assert finished(job) == [[1, 1], [1, 1]]
+    assert batch.progress().succeeded == 1
+
+
+@pytest.mark.parametrize(
+    ("call", "error"),
+    [
+        (len, TypeError),
+        ((), TypeError),
+        ((echo, [], {}, 1), TypeError),
+        ((echo, "abc"), TypeError),
+        ((echo, {"value": 1}), TypeError),
+        ((echo, [1], 2), TypeError),
+        ((echo, [1, 2]), InvalidPayload),
+        ((echo, [object()]), InvalidPayload),
+    ],
+)
+def test_an_invalid_call_is_named(call, error):
+    with pytest.raises(error, match=r"calls\[3\]"):
+        checked_call(call, "calls[3]")
+
+
+@pytest.mark.parametrize(
+    ("calls", "error"),
+    [
+        (lambda: None, TypeError),
+        (lambda: {echo: [1]}, TypeError),
+        (lambda: [echo, (echo, [1, 2])], InvalidPayload),
+        (lambda: itertools.repeat(echo), WorkflowError),
+    ],
+)
+def test_invalid_calls_enqueue_nothing(calls, error):
+    job = start(lambda: workflows.gather("all", calls()))
+    assert issubclass(error_of(job), error)
+    assert not Message.objects.exists()
+
+
+@pytest.mark.parametrize("size", [600, 498], ids=["results", "list"])
+def test_oversized_results_can_be_collected_after_raising_the_limit(settings, size):
+    before = getattr(settings, "PGBUS", {})
+    job = start(echoes(*["x" * (size + 12)] * 2))
+    run("children")
+    settings.PGBUS = {**before, "MAX_PAYLOAD_BYTES": 1024}
+    run()
+    assert (state_of(job), error_of(job)) == ({"dead"}, WorkflowError)
+    settings.PGBUS = before
+    lifecycle.redrive([int(job.id)])
+    assert len(finished(job)) == 2
+
+
+# --- failures -----------------------------------------------------------------------------------------
+
+
+def test_child_failed_describes_each_child():
+    SCRIPT["broken"] = [2]
+    job = start(catching([*echoes(1, 2, 3, 4), (echo.using(expires=0.001), [5])]))
+    _, dead, cancelled, deleted, expired = children_of(job)
+    cancel(cancelled)
+    Message.objects.filter(id=deleted).delete()
+    execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
+    run()
+    lifecycle.repair_batches(BatchRow.objects.values_list("id", flat=True))
+    assert finished(job) == {
+        "results": [1, None, None, None, None],
+        "failures": [
+            [1, str(dead), echo.module_path, "dead", "django_pgbus.exceptions.GiveUp"],
+            [2, str(cancelled), echo.module_path, "cancelled", None],
+            [3, str(deleted), None, "missing", None],
+            [4, str(expired), echo.module_path, "expired", None],
+        ],
+    }
+
+
+@pytest.mark.parametrize("parent_runs_first", [False, True])
+def test_redriving_the_children_and_the_parent_continues(parent_runs_first):
+    SCRIPT["broken"] = [2]
+    job = start(echoes(1, 2))
+    run()
+    assert (state_of(job), error_of(job)) == ({"dead"}, ChildFailed)
+    SCRIPT["broken"] = []
+    lifecycle.redrive(DeadLetter.objects.values_list("id", flat=True))
+    if parent_runs_first:
+        run("default")
+        assert state_of(job) == {"delayed"}
+        make_due(int(job.id))
+    run("children")
+    age_everything()
+    assert purge_archive() == 0
+    assert finished(job) == [1, 2]
+
+
+def test_a_caught_failure_replays_although_the_child_was_redriven():
+    seen = []
+
+    def body():
+        seen.append(catching(echoes(1))())
+        raise ValueError
+
+    SCRIPT["broken"] = [1]
+    job = start(body)
+    run()
+    SCRIPT["broken"] = []
+    lifecycle.redrive(children_of(job))
+    run("children")
+    make_due(int(job.id))
+    run()
+    assert seen[0]["failures"]
+    assert seen == [seen[0]] * 2
+
+
+def test_a_failure_is_final_once_a_later_step_is_stored():
+    def body():
+        try:
+            return workflows.gather("all", echoes(1))
+        except ChildFailed:
+            workflows.step("refund", lambda: None)
+            raise
+
+    SCRIPT["broken"] = [1]
+    job = start(body)
+    run()
+    SCRIPT["broken"] = []
+    lifecycle.redrive([*children_of(job), int(job.id)])
+    run("children")
+    run()
+    assert (state_of(job), state_of(*children_of(job))) == ({"dead"}, {"succeeded"})
+
+
+@task(queue_name="children", sensitive=["token"], max_attempts=1)
+def leaks(token):
+    raise ValueError(token)
+
+
+def test_the_parents_error_omits_the_secrets_of_its_children():
+    job = start([(leaks, ["hunter2-" + "secret"])] * (gathering.MAX_FAILURES_IN_MESSAGE + 1))
+    run()
+    assert error_of(job) is ChildFailed
+    assert "hunter2-secret" not in lifecycle.find(int(job.id)).errors
+
+
+def test_results_outlive_the_archive_retention_until_they_are_stored():
+    job = start(echoes(1, 2))
+    echo.enqueue()
+    run("children")
+    age_everything()
+    assert purge_archive() == 1
+    assert finished(job) == [1, 2]
+    assert (purge_archive(), Archived.objects.count()) == (2, 1)
+
+
+# --- children with options ----------------------------------------------------------------------------
+
+
+def test_the_parent_waits_for_jobs_that_children_add_to_the_batch():
+    SCRIPT["broken"] = [1]
+    job = start([(adds_a_job, [1])])
+    run("children", "default")
+    assert state_of(job) == {"delayed"}
+    run()
+    assert error_of(job) is ChildFailed
+    lifecycle.redrive(DeadLetter.objects.values_list("id", flat=True))
+    run("added")
+    run()
+    assert state_of(job) == {"dead"}
+    SCRIPT["broken"] = []
+    lifecycle.redrive(DeadLetter.objects.values_list("id", flat=True))
+    run("added")
+    assert finished(job) == ["added"]
+
+
+@pytest.mark.parametrize(
+    ("child", "error"),
+    [
+        (constrained.unique, JobNotUnique),
+        (constrained.unique_or_none, JobNotUnique),
+        (constrained.one_or_none, ConcurrencyLimitExceeded),
+    ],
+    ids=["reject", "discard", "limit"],
+)
+def test_a_rejected_child_enqueues_nothing(child, error):
+    job = start([echo, (child, ["key"]), (child, ["key"])])
+    assert (state_of(job), error_of(job)) == ({"delayed"}, error)
+    assert (Message.objects.count(), Archived.objects.count(), BatchRow.objects.count()) == (0, 0, 0)
+
+
+@task(unique=Unique(key=lambda key: key))
+def unique_parent(key):
+    return SCRIPT["body"]()
+
+
+def test_a_parent_can_share_its_concurrency_key():
+    assert finished(start([(constrained.one, ["key"])] * 2, limited_parent, "key")) == [None, None]
+
+
+def test_a_child_cannot_wait_for_its_parents_uniqueness_key():
+    assert error_of(start([(constrained.alone, ["key"])], unique_parent, "key")) is WorkflowError
+
+
+@debounce(wait=timedelta(hours=1), key=lambda value: "same")
+@task
+def debounced(value):
+    return value
+
+
+def test_children_are_not_debounced():
+    assert finished(start([(debounced, [1]), (debounced, [2])])) == [1, 2]
