@@ -23,6 +23,7 @@ class Step:
     A step of a workflow that has finished or is waiting. The repr omits the value, which may be sensitive.
 
     kind: "step", "sleep", "receive" or "gather".
+    value: None while the step waits, and for a gather whose children did not all succeed.
     finished_at: None while the workflow waits at this step.
     timed_out: whether a receive ended without a message.
     """
@@ -48,7 +49,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
         Step(
             name=stored.name,
             kind=stored.kind,
-            value=decode(stored),
+            value=decode(stored) if stored.state == store.DONE else None,
             started_at=_project_time(stored.started_at),
             finished_at=stored.finished_at and _project_time(stored.finished_at),
             timed_out=stored.state == store.TIMED_OUT,

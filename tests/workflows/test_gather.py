@@ -66,7 +66,9 @@ def test_results_keep_the_order_and_types_of_the_calls():
     urgent = echo.using(priority=10)
     job = start([(echo, [values[0]]), (urgent, (), {"value": values[1]}), echo, [urgent, [3]]])
     assert state_of(job) == {"delayed"}
+    assert [step.value for step in workflows.get_steps(job)] == [None]
     assert finished(job) == [*values, None, 3]
+    assert [step.value for step in workflows.get_steps(job)] == [job.return_value]
     assert lifecycle.find(int(job.id)).attempts == 1
     assert not WorkflowMessage.objects.exists()
 
