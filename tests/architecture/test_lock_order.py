@@ -303,8 +303,8 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "pause_queue": lambda w: lifecycle.pause_queue("other"),
     "resume_queue": lambda w: lifecycle.resume_queue("paused"),
 }
-# The same for a copy of an event, where one call has to do with one kind of message.
-OF_EVENTS: dict[str, Callable[[World], Any]] = {
+# A second case for the functions that lock more tables for an event handler's job or for a workflow.
+SECOND_CALLS: dict[str, Callable[[World], Any]] = {
     "pick_up": lambda w: lifecycle.pick_up(claim_events()),
     "put_off": lambda w: suspend(w.failing),
     "fail_timed_out": lambda w: lifecycle.fail_timed_out(
@@ -343,8 +343,8 @@ def locked_by(call: Callable[[], Any], doc: str) -> list[str]:
 def test_a_transition_locks_what_it_says_and_in_order(name: str) -> None:
     world, doc = World(), FUNCTIONS[name].__doc__ or ""
     locked = locked_by(lambda: CALLS[name](world), doc)
-    if name in OF_EVENTS:
-        locked += [table for table in locked_by(lambda: OF_EVENTS[name](world), doc) if table not in locked]
+    if name in SECOND_CALLS:
+        locked += [table for table in locked_by(lambda: SECOND_CALLS[name](world), doc) if table not in locked]
     (promised,) = re.findall(r"Locks: ([^.]*)\.", doc) or ["none"]
     tables = [table for table in re.sub(r"\(.*?\)", "", promised).replace(" ", "").split(",") if table != "none"]
     assert locked == tables

@@ -112,7 +112,9 @@ def assert_received(id):
     assert (result(id), unread(), WorkflowWait.objects.count()) == (id, [], 0)
 
 
-@pytest.mark.parametrize("workflow", [receives, limited], ids=["plain", "limited"])
+@pytest.mark.parametrize(
+    "workflow", [receives, pytest.param(limited, marks=pytest.mark.slow)], ids=["plain", "limited"]
+)
 def test_in_every_interleaving_the_job_is_woken_without_the_sweep(workflow):
     with sessions(2) as (sender, worker):
         for order in orders():
@@ -366,6 +368,7 @@ def test_a_waiting_job_keeps_only_an_until_executed_key(workflow, held):
     assert keys() == {}
 
 
+@pytest.mark.extended
 def test_sleeping_waking_and_receiving_follow_the_lock_order():
     guard = LockGuard()
     with connection.execute_wrapper(guard):

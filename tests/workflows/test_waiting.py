@@ -142,10 +142,17 @@ def test_a_message_does_not_end_a_sleep():
 
 def test_a_job_that_expires_before_its_timeout_can_still_receive():
     id = sleeper(receives.using(expires=3600))
+    assert seconds_until_due(id) == pytest.approx(3600, abs=120)
     workflows.send("k", 1)
     waking.wake_missed()
     run_next()
     assert result(id) == 1
+
+
+def test_a_job_that_would_expire_during_a_sleep_expires_at_once():
+    id = enqueue(sleeps.using(expires=600))
+    run_next()
+    assert (state(id), lifecycle.find(id).note) == ("discarded", "expired")
 
 
 def test_the_async_functions_behave_alike():

@@ -21,17 +21,23 @@ from django_pgbus.tasks.outcomes import EXPIRED, DeadLettered
 
 def expires_within(call: Call, delay: float) -> bool:
     """Return whether the job's deadline has passed, or will have passed in `delay` seconds."""
+    left = seconds_left(call)
+    return left is not None and delay >= left
+
+
+def seconds_left(call: Call) -> float | None:
+    """Return the seconds until the job's deadline, zero or less if it has passed, or None if the job has none."""
     delivery = call.delivery
     deadline = options_in(delivery.payload).deadline(delivery.enqueued_at)
     if deadline is None:
-        return False
+        return None
     if delivery.too_late:
-        return True
+        return 0.0
     # `claimed_at` comes from the database's clock. This machine's clock only measures the time since the claim. The
     # heartbeat writes `claim_sent_at` before `confirmed_at` when it renews the lease, so read them in the opposite
     # order.
     elapsed = time.monotonic() - min(call.began, delivery.confirmed_at, delivery.claim_sent_at)
-    return delivery.claimed_at / 1e6 + elapsed + delay >= deadline
+    return deadline - (delivery.claimed_at / 1e6 + elapsed)
 
 
 def expire(

@@ -35,9 +35,10 @@ class WorkerStopping(Suspension):
 
 def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
     """Return the outcome of a run that asked to continue after `seconds`, and send its signal."""
-    # A message can wake the job at any time, so its deadline may not be reached.
-    if expiry.expires_within(call, seconds if wait is None or wait.key is None else 0.0):
-        return expiry.expire(sender, call)
+    if (left := expiry.seconds_left(call)) is not None and seconds >= left:
+        if left <= 0 or wait is None or wait.key is None:
+            return expiry.expire(sender, call)
+        seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
     ended = time.monotonic()
     send_safely(signals.task_snoozed.send_robust, sender=sender, delivery=call.delivery, delay=seconds)
     return Rescheduled(
