@@ -250,6 +250,12 @@ def replace_a_token(delivery: Any) -> None:
     lifecycle.replace_token(delivery, constraints.bind(paced, [], {}).rate)
 
 
+def with_next_link(delivery: Any) -> Any:
+    """Make a job the link of a chain whose next link has a concurrency limit."""
+    delivery.next_link = work(id=10**12 + delivery.id, constraints=constraints.bind(one, ["limit-runs"], {}))
+    return delivery
+
+
 def pairs(*deliveries: Any) -> list[tuple[int, int]]:
     return [(d.id, d.delivery) for d in deliveries]
 
@@ -288,7 +294,7 @@ CALLS: dict[str, Callable[[World], Any]] = {
     ),
     "reap": lambda w: lifecycle.reap(held(w.running, w.marked, w.limited_running, w.event_running)),
     "release_lapsed": lambda w: lifecycle.release_lapsed([w.lapsed.id, w.marked.id, w.over.id], LEASE),
-    "succeed": lambda w: succeed(w.running, w.marked, w.limited_running, w.event_running),
+    "succeed": lambda w: succeed(*map(with_next_link, (w.running, w.marked, w.limited_running)), w.event_running),
     "put_off": lambda w: fail(w.running, w.marked, w.limited_failing, w.event_failing),
     "give_up": lambda w: give_up(w.running, w.marked, w.limited_running, w.event_running),
     "settled_before": lambda w: lifecycle.settled_before([w.running, w.done]),

@@ -235,7 +235,6 @@ def test_plain_jobs_and_last_links_are_settled_by_one_statement():
 
 
 def test_links_of_several_chains_are_stored_together():
-    outcomes = []
     results = [chain(add, add.using(run_after=timedelta(seconds=delay))).enqueue(0) for delay in (0, 60, 0)]
     executor = Executor(worker="test", watch=TimeoutWatch())
     outcomes = [executor.prepare(delivery).sync() for delivery in line.claim()]

@@ -24,6 +24,7 @@ from django_pgbus.admin.common.formatting import age, number, period, printable
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.rates.policy import Rate
 from django_pgbus.tasks import constraints
+from django_pgbus.tasks.chaining.links import hides_result
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
@@ -120,7 +121,7 @@ def result(stored: str | None, payload: str, task: AnyTask | None) -> str:
     """Return the task's return value, with the values of sensitive arguments removed."""
     if stored is None:
         return ""
-    if task is None:
+    if task is None or hides_result(payload):
         return MASK
     try:
         args, kwargs = decode_leniently(payload)

@@ -20,6 +20,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import event_payloads, formatting, payloads
+from django_pgbus.admin.jobs.chain import chain_context
 from django_pgbus.admin.jobs.event_copies import is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.list_base import JobListAdmin
@@ -64,6 +65,7 @@ class BaseJobAdmin(JobListAdmin):
             "pgbus_timeline": timeline(job, _failed_attempts(job)),
             "pgbus_held": lock_rows(self, request, job) if self.may_hold_locks else [],
             "pgbus_waits": isinstance(job, BlockedExecution),
+            "pgbus_chain": chain_context(self, request, job),
         }
 
     def _attempts(self, job: Any) -> list[dict[str, Any]]:

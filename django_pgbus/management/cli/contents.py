@@ -9,6 +9,7 @@ from typing import Any
 
 from django_pgbus.management.cli.base import Document
 from django_pgbus.search.masking import UNREADABLE, code_at, masked_payload
+from django_pgbus.tasks.chaining.links import hides_result
 from django_pgbus.tasks.masking import MASK, value_without
 from django_pgbus.tasks.redaction.scrubbing import Scrubber
 from django_pgbus.tasks.stats import JobDetails
@@ -22,7 +23,9 @@ def read(job: JobDetails) -> tuple[Document, Scrub]:
     result = None
     if job.result is not None:
         try:
-            result = MASK if arguments == MASK else value_without(json.loads(job.result), scrub)
+            result = (
+                MASK if arguments == MASK or hides_result(job.payload) else value_without(json.loads(job.result), scrub)
+            )
         except UNREADABLE:
             result = MASK
     return {"arguments": arguments, "result": result, "errors": _errors(job.errors, scrub)}, scrub

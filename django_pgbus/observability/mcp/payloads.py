@@ -22,6 +22,7 @@ from django_pgbus.events.handlers import Handler
 from django_pgbus.observability.mcp import formatting
 from django_pgbus.search.masking import UNREADABLE, Code, code_at, masked_event, masked_payload
 from django_pgbus.streams.consumers import Consumer
+from django_pgbus.tasks.chaining.links import hides_result
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.masking import MASK as MASK
@@ -121,6 +122,8 @@ def of_job(job: JobDetails, code: JobCode, *, show_payload: bool) -> JobContent:
 
 def of_task(payload: str, result: str | None, errors: Any, *, task: AnyTask | None) -> JobContent:
     """Return the masked arguments, result and failed attempts of a job that runs a task."""
+    if result is not None and hides_result(payload):
+        result = _json(MASK)
     return _masked(Code("task", task), payload, result, errors)
 
 

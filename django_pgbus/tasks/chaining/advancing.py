@@ -30,11 +30,9 @@ def next_job(delivery: Delivery, result: str) -> NewJob | None:
         return None
     link, rest = chain.remaining[0], chain._replace(remaining=chain.remaining[1:])
     try:
-        args, kwargs = payload.decode(link.payload)
-        arguments = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
-        bound = _limits(link, arguments) if link.limited else constraints.NO_CONSTRAINTS
+        arguments, bound = _call(link, result)
     except (InvalidPayload, InvalidKey, ImportError) as error:
-        # `from None`: the cause may quote a sensitive argument of the next link, which this job's masking does not know.
+        # `from None`: the cause and its frames hold the next link's arguments, which this job's masking does not cover.
         message = f"The next link of the chain, {link.task}, cannot be enqueued: {error}"
         raise InvalidPayload(message, path="result") from None
     options = {name: value for name, value in job_options.options_in(link.payload)._asdict().items() if value}
@@ -53,6 +51,12 @@ def next_job(delivery: Delivery, result: str) -> NewJob | None:
         batch=delivery.batch,
         id=id,
     )
+
+
+def _call(link: links.Link, result: str) -> tuple[payload.Payload, constraints.Constraints]:
+    args, kwargs = payload.decode(link.payload)
+    arguments = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
+    return arguments, _limits(link, arguments) if link.limited else constraints.NO_CONSTRAINTS
 
 
 def _limits(link: links.Link, arguments: payload.Payload) -> constraints.Constraints:

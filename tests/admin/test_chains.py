@@ -1,0 +1,74 @@
+"""Chains as operators see them: the job page, and the masking of later links in every view."""
+
+from dataclasses import asdict
+from datetime import timedelta
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
+
+from django_pgbus.admin.jobs.chain import MAX_NEIGHBOURS
+from django_pgbus.search import JobFilter, find
+from django_pgbus.testing import run_enqueued
+from django_pgbus.workflows import chain, ignore_previous
+from tests.admin.test_everything_is_escaped import EVIL
+from tests.cli.terminal import pgbus
+from tests.sessions import execute
+from tests.workflows.chained import add, call_api, echo, log_in, repeat
+
+pytestmark = pytest.mark.django_db
+SECRET = "hunter2-secret"
+
+
+def page(client, id):
+    return client.get(reverse("admin:pgbus_message_change", args=[id]), follow=True)
+
+
+@pytest.fixture
+def views(admin_client, settings):
+    """Return a function that returns a job as the admin, the command line and the MCP tool show it."""
+    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "MCP_PAYLOADS": True}
+    mcp = pytest.importorskip("django_pgbus.observability.mcp.tools.jobs")
+    return lambda id: [
+        page(admin_client, id).content.decode(),
+        pgbus("show", id).out,
+        str(asdict(mcp.pgbus_job(int(id), include_payload=True))),
+    ]
+
+
+def test_the_job_page_lists_the_links_before_and_after_the_job(admin_client):
+    result = chain(add, add, add.using(run_after=timedelta(hours=1)), (echo, [EVIL])).enqueue(0)
+    run_enqueued()
+    execute("DELETE FROM pgbus_archive WHERE id = %s", [result.id])
+    response = page(admin_client, result.job_ids[1])
+    rows = response.context["pgbus_chain"]["rows"]
+    assert [row.get("id") for row in rows] == [None, *result.job_ids[1:3], None]
+    assert [row["is_current"] for row in rows] == [False, True, False, False]
+    assert rows[0]["state"] != rows[3]["state"]
+    assert admin_client.get(rows[2]["url"]).context["original"].pk == int(result.job_ids[2])
+    assert rows[3]["task"] == echo.module_path
+    assert "<script>" not in response.content.decode()
+
+
+def test_the_page_of_a_long_chain_is_bounded(admin_client):
+    result = chain(*[add] * 200).enqueue(0)
+    with CaptureQueriesContext(connection) as queries:
+        response = page(admin_client, result.id)
+    assert len(response.context["pgbus_chain"]["rows"]) == MAX_NEIGHBOURS + 1
+    assert len(queries) <= 25
+
+
+@pytest.mark.parametrize("damage", [("", ""), ('"args":[0]', '"args":0'), ('"next"', '"other"'), ("log_in", "gone")])
+def test_sensitive_arguments_of_later_links_are_never_shown_or_found(views, damage):
+    result = chain(add, (log_in, [SECRET]), ignore_previous(call_api, [], {"token": SECRET})).enqueue(0)
+    execute("UPDATE pgbus_messages SET payload = replace(payload::text, %s, %s)::json", list(damage))
+    assert [SECRET in view for view in views(result.id)] == [False] * 3
+    assert not find(JobFilter(text=SECRET)).jobs
+
+
+@pytest.mark.parametrize(("second", "shown"), [(call_api, False), (echo, True), (ignore_previous(call_api, [1]), True)])
+def test_a_result_is_masked_if_it_is_a_sensitive_argument_of_the_next_link(views, second, shown):
+    result = chain(repeat, second).enqueue(17)
+    run_enqueued()
+    assert ["x" * 17 in view for view in views(result.id)] == [shown] * 3
