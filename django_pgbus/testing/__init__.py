@@ -4,6 +4,7 @@ Helpers for testing code that uses tasks, events, streams and schedules.
     run_enqueued()                       run the enqueued jobs in the test's thread and transaction
     assert_enqueued(task, args=[42])     assert that a job is waiting (or assert_not_enqueued)
     enqueued(task)                       list the waiting jobs
+    run_workflow(task.enqueue(42))       run a workflow or a chain, and skip its sleeps
     deliver_published()                  run the handlers of the published events
     assert_published("orders.*", {...})  assert that an event was published (or assert_not_published)
     published("orders.#")                list the published events
@@ -11,7 +12,7 @@ Helpers for testing code that uses tasks, events, streams and schedules.
     fire_schedules(at=monday)            enqueue the scheduled jobs that are due at that time
 
 PgbusTestMixin offers these functions as TestCase methods. The pytest fixtures are pgbus_run_enqueued, pgbus_enqueued,
-pgbus_deliver_published, pgbus_consume_stream and pgbus_fire_schedules.
+pgbus_run_workflow, pgbus_deliver_published, pgbus_consume_stream and pgbus_fire_schedules.
 
 The helpers work in a `TestCase`, in a `TransactionTestCase` and with pytest-django. They claim, run and finish jobs with the
 worker's code, but use the test's connections and never close or reset them. The test's transaction stays usable after a
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
     from django_pgbus.testing.inline import arun_enqueued, run_enqueued
     from django_pgbus.testing.schedules import afire_schedules, fire_schedules
     from django_pgbus.testing.streams import aconsume_stream, consume_stream
+    from django_pgbus.testing.workflows import arun_workflow, run_workflow
 
 __all__ = [
     "Delivered",
@@ -65,6 +67,7 @@ __all__ = [
     "afire_schedules",
     "apublished",
     "arun_enqueued",
+    "arun_workflow",
     "assert_enqueued",
     "assert_not_enqueued",
     "assert_not_published",
@@ -76,6 +79,7 @@ __all__ = [
     "fire_schedules",
     "published",
     "run_enqueued",
+    "run_workflow",
     "subscribed",
 ]
 
@@ -83,6 +87,8 @@ __all__ = [
 def _module_of(name: str) -> str:
     if name.endswith("run_enqueued"):
         return "inline"
+    if name.endswith("run_workflow"):
+        return "workflows"
     if name.endswith("fire_schedules"):
         return "schedules"
     if name.endswith("consume_stream"):

@@ -17,6 +17,7 @@ from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.inline import run_enqueued
 from django_pgbus.testing.schedules import fire_schedules
 from django_pgbus.testing.streams import consume_stream
+from django_pgbus.testing.workflows import run_workflow
 
 MAX_LISTED: Final = 10
 
@@ -75,6 +76,7 @@ class PgbusTestMixin:
     """Offer the test helpers as methods of a TestCase or TransactionTestCase."""
 
     run_enqueued = staticmethod(run_enqueued)
+    run_workflow = staticmethod(run_workflow)
     enqueued = staticmethod(enqueued)
     assertEnqueued = staticmethod(assert_enqueued)  # noqa: N815  (as unittest spells it)
     assertNotEnqueued = staticmethod(assert_not_enqueued)  # noqa: N815

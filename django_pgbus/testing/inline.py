@@ -15,6 +15,7 @@ from django.db.transaction import TransactionManagementError
 from psycopg.pq import TransactionStatus
 
 from django_pgbus.batches import counts
+from django_pgbus.checkpoints import children
 from django_pgbus.concurrency import sql as limits_sql
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.queues import sql as queues_sql
@@ -27,6 +28,7 @@ from django_pgbus.tasks.control.progress import store_reports
 from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
 from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
+from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
 
@@ -45,7 +47,8 @@ def run_enqueued(
     Run the enqueued jobs, including those that they enqueue. Return one task result per job, in the order they ran.
 
     `queues` selects queues by name or pattern, in order of precedence as for `runworker`, and defaults to all. Paused
-    queues are skipped. With `include_delayed=True`, delayed jobs and retries run too, earliest first.
+    queues are skipped. With `include_delayed=True`, delayed jobs and retries run too, earliest first, and the sleeps
+    and timeouts of workflows end at once.
 
     A failed attempt is recorded as a worker would record it. Its exception is then raised, and the remaining jobs stay
     enqueued. With `raise_failures=False`, all jobs run and the results show the failures. Raises AssertionError if more
@@ -151,16 +154,32 @@ def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:
     queues = [queue for queue in wanted.choose(sorted(waiting)) if queue not in paused]
     if not queues:
         return False
-    if include_delayed and (next_due := sql.NEXT_DUE.row(queues=queues)):
-        (sql.MAKE_DELAYED_DUE if next_due.place == "delayed" else sql.MAKE_PARKED_DUE).count(id=next_due.id)
+    if include_delayed:
+        skip_next_delay(queues)
     lifecycle.move_due(queues)
     return True
 
 
+def skip_next_delay(queues: list[str], ids: list[int] | None = None, time_out: list[str] | None = None) -> bool:
+    """
+    Make the next delayed job in these queues due now, and end its sleep or timeout. Return False if there is no such job.
+
+    `ids` restricts the jobs, and `time_out` the names of the receive() steps that may time out. None allows all.
+    """
+    job = sql.NEXT_DUE.row(queues=queues, ids=ids, time_out=time_out)
+    if job is None:
+        return False
+    (sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE).count(id=job.id)
+    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step)
+    return True
+
+
 def _promote_and_finish_batches() -> None:
-    """Finish the batches whose jobs have all ended, and queue waiting jobs whose slot or uniqueness key is free."""
+    """Do the work of commit hooks: cancel orphaned children, finish batches, and queue the jobs that can continue."""
     if batches := counts.unfinished(0, MAX_BATCHES):
+        lifecycle.cancel_children(children.discarded_parents(batches))
         lifecycle.finish_batches(batches)
+    waking.wake_missed()
     if waited_for := sql.AWAITED_KEYS.rows():
         semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
         lifecycle.let_in(semaphores, keys)

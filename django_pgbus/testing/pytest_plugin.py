@@ -29,6 +29,14 @@ def pgbus_enqueued(db: None) -> Callable[..., Any]:
 
 
 @pytest.fixture
+def pgbus_run_workflow(db: None) -> Callable[..., Any]:
+    """Return `run_workflow`, which runs a workflow or a chain in the test's transaction and skips its sleeps."""
+    from django_pgbus.testing import run_workflow
+
+    return run_workflow
+
+
+@pytest.fixture
 def pgbus_deliver_published(db: None) -> Callable[..., Any]:
     """Return `deliver_published`, which runs the handlers of published events in the test's transaction."""
     from django_pgbus.testing import deliver_published

@@ -79,22 +79,68 @@ AWAITED_KEYS = Statement(
     """
 )
 
-# The job that will be due next. A test cannot wait for it, so `include_delayed` makes it due now.
+# The job that will be due next. A test cannot wait for it, so the helpers make it due now. `ids` NULL means any job.
+# A workflow that waits for a message or for children is left out, because running it would only suspend it again. The
+# exception is a receive with a timeout, whose name is returned as `step`, if `time_out` lists it or is NULL.
 NEXT_DUE = Statement(
     sql="""
-    SELECT waiting.place, waiting.id
+    SELECT waiting.place, waiting.id, step.name AS step
     FROM (
-        SELECT 'delayed' AS place, delayed.id, delayed.due_at
+        SELECT 'delayed' AS place, delayed.id, delayed.delivery, delayed.due_at
         FROM pgbus_delayed AS delayed
         WHERE delayed.queue = ANY (%(queues)s::text[])
         UNION ALL
-        SELECT 'parked', parked.id, parked.due_at
+        SELECT 'parked', parked.id, parked.delivery, parked.due_at
         FROM pgbus_blocked_executions AS parked
         WHERE parked.queue = ANY (%(queues)s::text[])
           AND parked.due_at IS NOT NULL
     ) AS waiting
+    LEFT JOIN pgbus_workflow_waits AS wait ON wait.job_id = waiting.id AND wait.delivery = waiting.delivery
+    LEFT JOIN pgbus_steps AS step ON step.job_id = wait.job_id AND step.name = wait.step AND step.state = 'waiting'
+    WHERE (waiting.id = ANY (%(ids)s::bigint[]) OR %(ids)s::bigint[] IS NULL)
+      AND (
+          step.name IS NULL
+          OR step.kind = 'sleep'
+          OR (
+              step.kind = 'receive'
+              AND step.due_at IS NOT NULL
+              AND (step.name = ANY (%(time_out)s::text[]) OR %(time_out)s::text[] IS NULL)
+          )
+      )
     ORDER BY waiting.due_at, waiting.id
     LIMIT 1
+    """
+)
+
+# End a job's sleeps now, and the timeout of the receive that is named `step`.
+MAKE_STEPS_DUE = Statement(
+    sql="""
+    UPDATE pgbus_steps AS step
+    SET due_at = statement_timestamp()
+    WHERE step.job_id = %(id)s::bigint
+      AND step.state = 'waiting'
+      AND (step.kind = 'sleep' OR step.name = %(step)s::text)
+      AND step.due_at > statement_timestamp()
+    """,
+    locks=("steps",),
+)
+
+# Those of these jobs and of their children, at any depth, that are delayed or parked.
+WAITING_FAMILY = Statement(
+    sql="""
+    WITH RECURSIVE waiting AS (
+        SELECT id, batch_id, queue, false AS waits_for_rate FROM pgbus_delayed
+        UNION ALL
+        SELECT id, batch_id, queue, waits_for = 'rate' FROM pgbus_blocked_executions
+    ), family AS (
+        SELECT waiting.* FROM waiting WHERE waiting.id = ANY (%(ids)s::bigint[])
+        UNION
+        SELECT child.*
+        FROM family AS parent
+        JOIN pgbus_steps AS step ON step.job_id = parent.id
+        JOIN waiting AS child ON child.batch_id = step.batch_id
+    )
+    SELECT id, queue, waits_for_rate FROM family
     """
 )
 
