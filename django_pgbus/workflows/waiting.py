@@ -11,7 +11,7 @@ from django.db import transaction
 from django_pgbus.checkpoints import mailbox
 from django_pgbus.checkpoints.store import TIMED_OUT, WAITING, Checkpoint
 from django_pgbus.conf import database
-from django_pgbus.exceptions import ReceiveTimeout
+from django_pgbus.exceptions import InvalidPayload, ReceiveTimeout, WorkflowError
 from django_pgbus.postgres import retrying
 from django_pgbus.tasks import payload
 from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
@@ -100,7 +100,7 @@ def _take_message(
     with transaction.atomic(using=database()):
         run.fence()
         if (value := mailbox.take(key)) is not None:
-            run.encode(name, payload.decode_result(value))  # Enforces the limit on the total size of the job's values.
+            _require_room(run, name, value)
             step = run.write(name, value=value, key=key, due=due)
         elif is_late:
             step = run.write(name, state=TIMED_OUT, key=key)
@@ -109,6 +109,14 @@ def _take_message(
         if earlier:
             mailbox.end_wait(run.delivery)
         return step
+
+
+def _require_room(run: WorkflowRun, name: str, value: str) -> None:
+    """End the run with WorkflowError if the job cannot store this message. The rollback leaves the message unread."""
+    try:
+        run.encode(name, payload.decode_result(value))
+    except InvalidPayload as error:
+        run.halt(WorkflowError(f"The step {name!r} cannot store its message. {error}"))
 
 
 def _is_due(step: Checkpoint) -> bool:

@@ -182,8 +182,8 @@ def test_a_message_that_exceeds_the_jobs_total_stays_unread(monkeypatch):
     monkeypatch.setattr("django_pgbus.workflows.run.TOTAL_PAYLOADS", 0)
     workflows.send("k", 1)
     id = enqueue(receives)
-    assert run_next() is not None
-    assert (unread(), store.load(id)) == ([1], [])
+    assert isinstance(run_next(), workflows.WorkflowError)
+    assert (state(id), unread(), store.load(id)) == ("dead", [1], [])
 
 
 @pytest.mark.parametrize(("expires", "seconds"), [(None, 7 * 86400), (90, 90), (timedelta(hours=1), 3600)])
