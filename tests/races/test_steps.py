@@ -14,6 +14,7 @@ from django.db import OperationalError, connection, connections, transaction
 from django_pgbus import cancel, signals, wait_for_result, workflows
 from django_pgbus.checkpoints import sql, store
 from django_pgbus.exceptions import TaskTimeout, WorkflowError
+from django_pgbus.models import Delayed
 from django_pgbus.queues.heartbeat import renew
 from django_pgbus.tasks.execution.executor import Superseded
 from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
@@ -26,6 +27,7 @@ from tests.workflows.scripted import (
     effects,
     error_classes,
     outcome_of,
+    run_to_end,
     running,
     scripted,
     scripted_with_secret,
@@ -273,3 +275,29 @@ def test_no_step_starts_after_a_timeout_that_the_job_caught():
 
     job.refresh()
     assert (error_classes(job), effects()) == ([TaskTimeout], [])
+
+
+def test_an_async_job_that_swallows_its_suspension_is_suspended():
+    async def workflow():
+        await asyncio.gather(workflows.asleep("nap", 3600), return_exceptions=True)
+
+    job = ascripted.enqueue()
+    with running(workflow), a_worker():
+        until(lambda: Delayed.objects.exists() or state(int(job.id)) == "succeeded")
+
+    assert Delayed.objects.values_list("attempts", "errors").get() == (0, None)
+
+
+def test_an_async_step_that_has_returned_is_stored_although_it_is_cancelled():
+    async def func():
+        asyncio.current_task().cancel()
+        return 7
+
+    async def workflow():
+        stepping = asyncio.ensure_future(workflows.astep("a", func))
+        await asyncio.wait([stepping])
+        return stepping.cancelled()
+
+    result = run_to_end(workflow, ascripted)
+
+    assert (result.return_value, stored(result)) == (True, {"a": 7})
