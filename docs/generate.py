@@ -672,6 +672,25 @@ COLUMNS = {
         "delivery": "The job's delivery number at that time. The row is ignored once the job is claimed again.",
         "check_at": "When a sweep next checks whether the row can be deleted.",
     },
+    "pgbus_steps": {
+        "kind": "`step`, `sleep`, `receive` or `gather`.",
+        "number": "The order in which the job's steps started.",
+        "state": "`waiting`, `done`, `timed_out` or `failed`.",
+        "value": "JSON. If it has typed values such as dates, a newline and the list of their types follow.",
+        "key": "The message key that the step waits for.",
+        "batch_id": "The batch of a gather's children.",
+        "due_at": "The end of a sleep, or the timeout of a receive.",
+        "delivery": "The job's delivery number when the row was last written.",
+    },
+    "pgbus_workflow_waits": {
+        "delivery": "The job's delivery number while it is suspended. The row is ignored once that has changed.",
+        "key": "The message key that wakes the job. NULL for a sleep.",
+        "checked": "Whether a sweep has looked for a matching message.",
+    },
+    "pgbus_workflow_messages": {
+        "value": "Encoded like the value of a step.",
+        "checked": "Whether a sweep has looked for a waiting job.",
+    },
     "pgbus_queue_states": {
         "paused_at": "When the queue was paused until further notice. NULL during a timed pause.",
         "timed_pause_at": "When the latest timed pause began.",

@@ -16,7 +16,7 @@ from django_pgbus.streams.log_statement import ANY_LOG, LogStatement
 
 ORDER = list(LOCK_ORDER)
 LOG = re.compile(r"(\b)pgbus_stream_\d+")
-LOCKING = re.compile(r"\bFOR ((NO KEY )?UPDATE|SHARE)\b")
+LOCKING = re.compile(r"\bFOR ((NO KEY )?UPDATE|(KEY )?SHARE)\b")
 
 
 def all_statements() -> Iterator[tuple[str, Statement]]:
@@ -57,7 +57,7 @@ def tables_locked(sql: str) -> set[str]:
     if "DO UPDATE" in text:
         taken.add(re.search(r"INSERT INTO pgbus_(\w+)", text)[1])  # type: ignore[index]
     for select, alias in re.findall(
-        r"SELECT((?:(?!\bSELECT\b).)*?)FOR (?:(?:NO KEY )?UPDATE|SHARE)(?: OF (\w+))?", text, re.DOTALL
+        r"SELECT((?:(?!\bSELECT\b).)*?)FOR (?:(?:NO KEY )?UPDATE|(?:KEY )?SHARE)(?: OF (\w+))?", text, re.DOTALL
     ):
         sources = re.findall(r"(?:FROM|JOIN) pgbus_(\w+)(?: AS (\w+))?", select)
         taken |= {table for table, known_as in sources if not alias or alias == known_as}

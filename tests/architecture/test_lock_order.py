@@ -198,6 +198,9 @@ class World:
         Slot.objects.create(message_id=10**15, key="lost", ordinal=1, duration=900)
         UniquenessKey.objects.create(key="lost", message_id=10**15, strategy="until_executed", queue="default")
         Semaphore.objects.create(key="unused", capacity=1)
+        StoredStep.objects.create(
+            job_id=10**15, name="lost", kind="step", number=1, state="done", atomic=False, delivery=1, started_at=old
+        )
         self.parent_of(self.ready)
         self._fill_logs()
         self._leave_a_group(old)
