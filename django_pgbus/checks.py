@@ -32,6 +32,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W013  workers cannot import a recurring task
     W014  SCHEDULABLE_TASKS lists an unknown task
     W015  tasks that share a rate key have different limits
+    W016  a transactional task uses workflow steps
     I001  pgbus overrides the `runworker` command of Channels
 """
 
@@ -135,11 +136,12 @@ def _handlers() -> Iterator[CheckMessage]:
 def _declared_tasks() -> Iterator[CheckMessage]:
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
         from django_pgbus.schedules.checks import check_recurring, check_schedulable_tasks
-        from django_pgbus.tasks.checks import check_limits, check_rates, check_transactional
+        from django_pgbus.tasks.checks import check_limits, check_rates, check_transactional, check_workflows
 
         yield from check_transactional()
         yield from check_limits()
         yield from check_rates()
+        yield from check_workflows()
         yield from check_recurring()
         yield from check_schedulable_tasks()
 

@@ -161,6 +161,7 @@ SECRET_KEY = "only for tests"
 ALLOWED_HOSTS = ["*"]
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 USE_TZ = True
+SILENCED_SYSTEM_CHECKS = ["pgbus.W016"]  # Test modules may declare transactional workflows on purpose.
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 
 SHOP_HOME = Path(tempfile.gettempdir()) / "pgbus-test-shop"  # Tests that write files override this.

@@ -16,10 +16,11 @@ from django.conf import settings as django_settings
 from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
-from django_pgbus import Limit, Rate, checks, limits_rate, task
+from django_pgbus import Limit, Rate, checks, limits_rate, task, workflows
 from django_pgbus.schedules import checks as schedule_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks.compat import task_backends
+from django_pgbus.workflows import step
 
 
 @pytest.fixture(autouse=True)
@@ -375,3 +376,26 @@ def test_handlers_that_cannot_be_imported_are_named(settings):
     (said,) = found().values()
     assert "tests.events.broken_app.handlers cannot be imported: ImportError" in said
     assert "SystemExit('no handlers today')" in said
+
+
+@task
+def steps_through_the_module():
+    workflows.step("a", list)
+
+
+@task
+def steps_through_a_name():
+    step("a", list)
+
+
+@task
+def only_sends():
+    workflows.send("a")
+
+
+@pytest.mark.parametrize(
+    ("declared", "warns"), [(steps_through_the_module, True), (steps_through_a_name, True), (only_sends, False)]
+)
+def test_a_transactional_task_with_workflow_steps(declared, warns):
+    task_checks.transactional_paths.add(declared.module_path)
+    assert list(found()) == (["pgbus.W016"] if warns else [])

@@ -102,7 +102,7 @@ END_EARLIER_WAIT = Statement(
 
 # Whether the job of the row `wait` is still in the sleep that the row was written for. Every claim increments the
 # delivery number, so a wait that has become stale stays stale, and cannot shorten a later sleep or retry backoff.
-_IS_ASLEEP = """(
+IS_ASLEEP = """(
     EXISTS (SELECT FROM pgbus_delayed AS job WHERE job.id = wait.job_id AND job.delivery = wait.delivery OFFSET 0)
     OR EXISTS (
         SELECT
@@ -115,7 +115,7 @@ _IS_ASLEEP = """(
 # For each key, read up to `most` waits, oldest job first.
 FIND_WAITS = Statement(
     sql=f"""
-    SELECT wait.job_id, wait.delivery, wait.key, {_IS_ASLEEP} AS is_asleep
+    SELECT wait.job_id, wait.delivery, wait.key, {IS_ASLEEP} AS is_asleep
     FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
     CROSS JOIN LATERAL (
         SELECT candidate.job_id, candidate.delivery, candidate.key
@@ -162,7 +162,7 @@ END_WAITS = Statement(
         FROM pgbus_workflow_waits AS wait
         WHERE wait.job_id = ANY (%(ids)s::bigint[])
           AND wait.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], wait.job_id)]
-          AND NOT {_IS_ASLEEP}
+          AND NOT {IS_ASLEEP}
         FOR UPDATE OF wait SKIP LOCKED
     ))
     """,  # noqa: S608

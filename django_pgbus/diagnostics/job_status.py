@@ -8,9 +8,9 @@ the registered workers.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
-from datetime import datetime
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, Final, Protocol
 from uuid import UUID
@@ -18,6 +18,7 @@ from uuid import UUID
 from django.utils.functional import Promise
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.checkpoints import stats as step_stats
 from django_pgbus.conf import get_settings
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
@@ -26,6 +27,9 @@ from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats
 
 Text = str | Promise
+
+# A receive() without a timeout is stored with a due time about thirty years ahead.
+NEVER_DUE: Final = timedelta(days=25 * 365)
 
 
 class StatusKind(StrEnum):
@@ -49,10 +53,24 @@ class DisplayStatus:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SystemSnapshot:
-    """A snapshot of the paused queues and the workers, which the status of every job depends on."""
+    """
+    A snapshot of the paused queues and the workers, which the status of every job depends on.
+
+    `waits` maps the id of a suspended workflow to the kind of step that it waits in. `with_waits()` fills it.
+    """
 
     pauses: Pauses
     workers: Sequence[WorkerStats]
+    waits: Mapping[int, str] = field(default_factory=dict)
+
+    def with_waits(self, jobs: Iterable[Any]) -> SystemSnapshot:
+        """Return a copy that knows which of these jobs are suspended workflows. This takes at most one query."""
+        ids = [job.id for job in jobs if _may_be_suspended(job)]
+        return replace(self, waits=step_stats.waiting_kinds(ids)) if ids else self
+
+    def waits_without_timeout(self, job: Any) -> bool:
+        """Return whether the job waits for a message without a timeout, so that its due time means nothing."""
+        return self.waits.get(job.id) == "receive" and job.due_at - self.pauses.now > NEVER_DUE
 
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""
@@ -101,6 +119,7 @@ class QueuedJobRow(Protocol):
 class DelayedJobRow(Protocol):
     """The fields needed from a delayed job."""
 
+    id: int
     queue: str
     due_at: datetime
     reason: str
@@ -110,6 +129,7 @@ class DelayedJobRow(Protocol):
 class ParkedJobRow(Protocol):
     """The fields needed from a job that waits for a concurrency slot or a uniqueness key."""
 
+    id: int
     queue: str
     waits_for: str
     due_at: datetime | None
@@ -118,6 +138,11 @@ class ParkedJobRow(Protocol):
 def read_snapshot() -> SystemSnapshot:
     """Read the paused queues and the workers, using two queries."""
     return SystemSnapshot(pauses=queue_stats.pauses(), workers=stats.workers())
+
+
+def _may_be_suspended(job: Any) -> bool:
+    """Return whether a job is snoozed, or parked until it is due, as a snoozed job with a concurrency limit is."""
+    return getattr(job, "due_at", None) is not None and getattr(job, "reason", "") in {"snoozed", ""}
 
 
 LEASE_EXPIRED: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
@@ -195,6 +220,15 @@ DELAY_LABELS: Final = {
     "debounced": _("debounced"),
 }
 
+WORKFLOW_WAITS: Final[dict[str, tuple[Text, Text]]] = {
+    "sleep": (_("sleeping"), _("The workflow is sleeping. It holds no thread and uses no attempt.")),
+    "receive": (
+        _("waiting for a message"),
+        _("The workflow continues when a message arrives or its timeout ends."),
+    ),
+    "gather": (_("waiting for children"), _("The workflow continues when its child jobs have ended.")),
+}
+
 FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
     "succeeded": (StatusKind.READY, _("succeeded")),
     # A job skipped as a duplicate is shown like a success: the event that it delivers was handled by another job or an
@@ -259,6 +293,8 @@ def is_abandoned(job: LeasedJobRow, now: SystemSnapshot) -> bool:
 def describe_delayed(job: DelayedJobRow, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a delayed job."""
     if job.due_at > now.pauses.now:
+        if suspended := _describe_suspended(job.id, now):
+            return suspended
         state = DELAY_LABELS.get(job.reason, job.reason)
         return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
     if not any(worker.takes_jobs for worker in now.workers):
@@ -272,6 +308,8 @@ def describe_parked(job: ParkedJobRow, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
     if job.due_at is not None:
         if job.due_at > now.pauses.now:
+            if suspended := _describe_suspended(job.id, now):
+                return suspended
             return DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
         if not any(worker.takes_jobs for worker in now.workers):
             return DisplayStatus(
@@ -309,6 +347,12 @@ def runworker_command(queue: str, now: SystemSnapshot) -> str:
         if served_by_default:
             return "manage.py runworker"
     return f"manage.py runworker --queues {shlex.quote(queue)}"
+
+
+def _describe_suspended(id: int, now: SystemSnapshot) -> DisplayStatus | None:
+    if (texts := WORKFLOW_WAITS.get(now.waits.get(id, ""))) is None:
+        return None
+    return DisplayStatus(kind=StatusKind.WAITING, state=texts[0], reason=texts[1])
 
 
 def _abandoned_status(job: LeasedJobRow, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:

@@ -95,10 +95,17 @@ def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
 
 def skipped() -> list[Skipped]:
     """Return, for each reason, how many jobs of idempotent handlers were skipped as duplicates."""
-    return [
-        Skipped(reason=row.reason, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
+    return skipped_and_unrouted()[0]
+
+
+def skipped_and_unrouted() -> tuple[list[Skipped], Count]:
+    """Return `skipped()`, and how many events matched no handler among the topics published within `ARCHIVE_RETENTION`."""
+    found = {
+        row.reason: Skipped(reason=row.reason, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
         for row in stats_sql.SKIPPED.rows(limit=MAX_COUNT)
-    ]
+    }
+    unrouted = found.pop(None).number
+    return list(found.values()), unrouted
 
 
 def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
@@ -107,12 +114,6 @@ def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:
         UnroutedTopic(topic=row.topic, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
         for row in stats_sql.UNROUTED.rows(text=text.lower(), limit=MAX_COUNT, most=most)
     ]
-
-
-def unrouted_total() -> Count:
-    """Return how many events matched no handler. Only topics published within `ARCHIVE_RETENTION` are included."""
-    row = stats_sql.UNROUTED_TOTAL.row(limit=MAX_COUNT)
-    return Count(row.amount, row.rows > MAX_COUNT)
 
 
 def _claims(rows: list[Any]) -> list[ClaimStats]:

@@ -111,7 +111,8 @@ OF_EVENT = Statement(
 )
 
 # Count, for each reason, the handler jobs that were skipped as duplicates. The result is a lower bound if a reason has more
-# than `limit` rows, which happens until the periodic sweep merges them.
+# than `limit` rows, which happens until the periodic sweep merges them. The row without a reason counts the events that
+# matched no handler.
 SKIPPED = Statement(
     sql="""
     SELECT kind.reason, counted.amount, counted.rows, counted.last_at
@@ -127,6 +128,15 @@ SKIPPED = Statement(
             LIMIT %(limit)s::int + 1
         ) AS first
     ) AS counted
+    UNION ALL
+    SELECT NULL, coalesce(sum(first.amount), 0)::bigint, count(*), NULL
+    FROM (
+        SELECT one.amount
+        FROM pgbus_event_counts AS one
+        WHERE one.status = 'unrouted'
+        ORDER BY one.status, one.reason, one.name
+        LIMIT %(limit)s::int + 1
+    ) AS first
     """
 )
 
@@ -147,18 +157,5 @@ UNROUTED = Statement(
     GROUP BY first.name
     ORDER BY max(first.last_at) DESC, first.name
     LIMIT %(most)s::int
-    """
-)
-
-UNROUTED_TOTAL = Statement(
-    sql="""
-    SELECT coalesce(sum(first.amount), 0)::bigint AS amount, count(*) AS rows
-    FROM (
-        SELECT one.amount
-        FROM pgbus_event_counts AS one
-        WHERE one.status = 'unrouted'
-        ORDER BY one.status, one.reason, one.name
-        LIMIT %(limit)s::int + 1
-    ) AS first
     """
 )

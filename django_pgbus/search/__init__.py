@@ -8,6 +8,7 @@ Find jobs in every state. The admin, the command line and the MCP tools share th
     phrases.py      recognize `name=value` and copied JSON in the search text
     masking.py      mask the sensitive values in a job's payload
     keys.py         mask the sensitive values in a job's keys
+    steps.py        a job's workflow steps, masked
     previews.py     one line of masked arguments per job
     errors.py       `error_groups()`, with errors_messages.py and errors_sql.py
     sql.py          the statements

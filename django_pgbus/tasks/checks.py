@@ -10,7 +10,8 @@ from __future__ import annotations
 import dis
 import inspect
 from collections.abc import Iterator, Sequence
-from types import FunctionType
+from itertools import pairwise
+from types import FunctionType, ModuleType
 from typing import Any, Final
 
 from django.apps import apps
@@ -21,6 +22,7 @@ from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.rates.policy import Rate
+from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import limits, rates, transactional_paths
 
@@ -28,6 +30,8 @@ from django_pgbus.tasks.task import limits, rates, transactional_paths
 # are matched as substrings, since new Python versions add variants.
 NON_CONSTANT_OPCODES: Final = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "LOAD_NAME", "IMPORT_NAME", "MAKE_FUNCTION")
 GENERATOR_OR_ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+WORKFLOWS: Final = "django_pgbus.workflows"
+STEP_FUNCTIONS: Final = frozenset({"step", "sleep", "receive", "gather"})  # A transactional task is never async.
 
 
 def check_backend(backend: Any) -> Iterator[CheckMessage]:
@@ -122,6 +126,34 @@ def check_rates() -> Iterator[CheckMessage]:
                 hint="Give these tasks the same to, per and burst, or different keys.",
                 id="pgbus.W015",
             )
+
+
+def check_workflows() -> Iterator[CheckMessage]:
+    """Yield a warning for each transactional task whose own body refers to a workflow function that stores a step."""
+    for path in sorted(transactional_paths):
+        task = task_at(path)
+        if task is not None and (used := _step_functions(inspect.unwrap(task.func))):
+            yield Warning(
+                f"The transactional task {path} uses workflows.{min(used)}(). A step must commit on its own, so the "
+                "call raises WorkflowError.",
+                hint="Remove transactional=True, and pass atomic=True to the steps that write to the database.",
+                id="pgbus.W016",
+            )
+
+
+def _step_functions(func: object) -> set[str]:
+    """Return the workflow functions that `func` reads from its globals, directly or as attributes of the module."""
+    if not isinstance(func, FunctionType):
+        return set()
+    names = set()
+    for load, following in pairwise(dis.get_instructions(func)):
+        value = func.__globals__.get(load.argval) if load.opname == "LOAD_GLOBAL" else None
+        # type() does not evaluate a lazy object, as isinstance() would.
+        if type(value) is ModuleType and value.__name__ == WORKFLOWS and following.opname.startswith("LOAD_"):
+            names.add(str(following.argval))
+        elif type(value) is FunctionType and str(value.__module__).startswith(WORKFLOWS):
+            names.add(value.__name__)
+    return names & STEP_FUNCTIONS
 
 
 def _constant_key(path: str, limit: Limit | Rate) -> str | None:

@@ -19,6 +19,7 @@ from django_pgbus.rates import policy as rates
 from django_pgbus.rates.policy import Rate
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
+from django_pgbus.tasks.redaction import step_names
 from django_pgbus.uniqueness import policy as uniqueness
 from django_pgbus.uniqueness.policy import Unique
 
@@ -169,7 +170,7 @@ def checked_transactional(value: object, func: Callable[..., Any]) -> bool:
 
 
 def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...]:
-    """Validate `sensitive` and return it as a tuple of the function's argument names."""
+    """Validate `sensitive` and return it as a tuple of the function's argument names and "step:NAME" entries."""
     if isinstance(value, str) or not isinstance(value, Iterable):
         raise InvalidTask(
             f"sensitive must be a tuple of argument names, such as ({short_repr(str(value))},), got {short_repr(value)}."
@@ -180,11 +181,13 @@ def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...
     for name in names:
         if not isinstance(name, str):
             raise InvalidTask(f"sensitive must contain argument names as strings, got {short_repr(name)}.")
-        if name not in parameters and not takes_any:
+        if name == step_names.PREFIX:
+            raise InvalidTask(f'sensitive lists {name!r} without a name. Use "step:NAME", or "step:*" for every step.')
+        if name not in parameters and not takes_any and not name.startswith(step_names.PREFIX):
             near = difflib.get_close_matches(name, parameters, n=1)
             raise InvalidTask(
                 f"sensitive lists {short_repr(name)}, which is not a parameter of {func.__name__}()."
-                + (f" Did you mean {near[0]!r}?" if near else "")
+                + (f" Did you mean {near[0]!r}?" if near else ' To mask a workflow step, list "step:NAME".')
             )
     return names
 

@@ -50,7 +50,8 @@ HIGHEST = Statement(
                 ('pgbus_stream_keys', (SELECT max(id) FROM pgbus_stream_keys)),
                 ('pgbus_stream_leases', (SELECT max(id) FROM pgbus_stream_leases)),
                 ('pgbus_streams', (SELECT max(id) FROM pgbus_streams)),
-                ('pgbus_subscriptions', (SELECT max(id) FROM pgbus_subscriptions))
+                ('pgbus_subscriptions', (SELECT max(id) FROM pgbus_subscriptions)),
+                ('pgbus_workflow_messages', (SELECT max(id) FROM pgbus_workflow_messages))
         ) AS counted (name, highest)
         UNION ALL
         SELECT 'pgbus_stream_' || log.id || '_position', NULL, log.id

@@ -74,6 +74,11 @@ class WorkflowRun:
                     self._stored = {step.name: step for step in loaded}
         return self._stored
 
+    @property
+    def known_steps(self) -> dict[str, Checkpoint]:
+        """Return the steps that this run has read or written, without a query."""
+        return self._stored or {}
+
     def begin(self, name: str, kind: str) -> Checkpoint | None:
         """Start a step, and return its row if an earlier run stored one. Raises if this run must not continue."""
         require_name(name, "A step's name")

@@ -241,13 +241,14 @@ class BatchAdmin(PgbusAdmin):
 
     def _outstanding(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
         members = stats.outstanding(batch.pk, MAX_MEMBERS + 1)
+        situation = batch.situation.with_waits(members)
         rows = [
             {
                 "job": str(member.id),
                 "url": self.link(request, TABLES[member.place], "change", quote(member.id)),
                 "path": path_html(member.task),
                 "queue": formatting.printable(member.queue),
-                "standing": batch_labels.member_standing(member, batch.situation),
+                "standing": batch_labels.member_standing(member, situation),
                 "due": formatting.clock(member.due_at),
                 "attempts": formatting.number(member.attempts),
             }

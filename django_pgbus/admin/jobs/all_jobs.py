@@ -254,6 +254,7 @@ class AllJobsAdmin(MatchingAdmin):
     ) -> Iterator[dict[str, Any]]:
         """Yield a template row for each job on the page, with its status and the reason for it."""
         jobs = found.jobs
+        now = now.with_waits(jobs)
         cells = self.cells(request, search)
         previews = argument_previews(jobs)
         reported = progress.read(job.id for job in jobs)
@@ -262,7 +263,9 @@ class AllJobsAdmin(MatchingAdmin):
         for job in jobs:
             code = codes[job.task, job_labels.is_event_copy(job)]
             status = job_labels.standing(job, now, has_code=code is not None)
-            when, moment = job_labels.when(job, now.pauses.now)
+            when, moment = (
+                (gettext("no timeout"), "") if now.waits_without_timeout(job) else job_labels.when(job, now.pauses.now)
+            )
             yield {
                 "id": str(job.id),
                 "text": formatting.shortened(str(job), 200),

@@ -12,6 +12,7 @@ from uuid import UUID
 
 from django.contrib import admin
 from django.contrib.admin.utils import quote
+from django.db.models import Subquery
 from django.db.models.functions import Left
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -25,8 +26,11 @@ from django_pgbus.admin.jobs.event_copies import is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.list_base import JobListAdmin
 from django_pgbus.admin.jobs.progress_bar import progress_bar
+from django_pgbus.admin.jobs.steps import steps_context, steps_of
 from django_pgbus.admin.jobs.timeline import timeline
 from django_pgbus.batches.models import Batch
+from django_pgbus.checkpoints import stats as step_stats
+from django_pgbus.checkpoints.models import StoredStep
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
 from django_pgbus.worker.models import Worker
@@ -45,7 +49,9 @@ class BaseJobAdmin(JobListAdmin):
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
             self.attach_display_data([obj])
-            obj.batch_shown = self._batch(request, obj.batch_id)
+            obj.batch_shown, obj.parent_id = self._batch(request, obj.batch_id)
+            obj.parent_url = self.current_url(request, obj.parent_id) if obj.parent_id else ""
+            obj.steps = steps_of(request, obj)
             obj.workers_url = self.link(request, Worker)
             obj.event_shown = self.event_link(request, obj.event_id)
         return obj
@@ -62,6 +68,7 @@ class BaseJobAdmin(JobListAdmin):
             "pgbus_progress": progress_bar(job.pk, job.progress, job.standing),
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
+            "pgbus_steps": steps_context(self, request, job),
             "pgbus_timeline": timeline(job, _failed_attempts(job)),
             "pgbus_held": lock_rows(self, request, job) if self.may_hold_locks else [],
             "pgbus_waits": isinstance(job, BlockedExecution),
@@ -89,10 +96,17 @@ class BaseJobAdmin(JobListAdmin):
             return self.event_fieldsets(found, obj)
         if obj is not None and obj.batch_id is not None:
             (name, task), *others = found
-            found = [(name, {**task, "fields": (*task["fields"], "member_of")}), *others]
+            parent = ("child_of",) if obj.parent_id else ()
+            found = [(name, {**task, "fields": (*task["fields"], *parent, "member_of")}), *others]
         bound = {"unique_by": payloads.unique_by, "limited_to": payloads.limited_to, "rate": payloads.rate_limited_to}
         fields = tuple(name for name, describe in bound.items() if obj is not None and describe(obj.constraints))
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
+
+    @admin.display(description=_("parent job"))
+    def child_of(self, obj: Any) -> SafeString | str:
+        """Return the workflow that gathers this job, as a link if the user may view it."""
+        text = gettext("Job %(id)s") % {"id": obj.parent_id}
+        return format_html('<a href="{}">{}</a>', obj.parent_url, text) if obj.parent_url else text
 
     @admin.display(description=_("batch"))
     def member_of(self, obj: Any) -> SafeString | str:
@@ -131,18 +145,24 @@ class BaseJobAdmin(JobListAdmin):
         """Return a link to the worker, or its id if the worker's row has been deleted."""
         return _worker_link(obj, obj.worker) if obj.worker else self.get_empty_value_display()
 
-    def _batch(self, request: HttpRequest, id: int | None) -> SafeString | str:
-        """Return the batch id, as a link if the batch still exists and the user may view it. Return "" for None."""
+    def _batch(self, request: HttpRequest, id: int | None) -> tuple[SafeString | str, int | None]:
+        """
+        Return the batch id for display, and the id of the workflow whose gather created the batch, if any.
+
+        The batch id is a link if the batch still exists and the user may view it.
+        """
         if id is None:
-            return ""
+            return "", None
         if not (url := self.link(request, Batch, "change", quote(id))):
-            return str(id)
+            return str(id), step_stats.parent_of(id)
         start = Left("description", MAX_DESCRIPTION_CHARACTERS + 1)
-        found = list(Batch.objects.using(database()).filter(pk=id).values_list(start, flat=True))
+        parent = Subquery(StoredStep.objects.filter(batch_id=id).values("job_id")[:1])
+        found = list(Batch.objects.using(database()).filter(pk=id).values_list(start, parent))
         if not found:
-            return format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
-        described = formatting.shortened(found[0], MAX_DESCRIPTION_CHARACTERS)
-        return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described)
+            deleted = format_html('{} <span class="pgbus-quiet">{}</span>', id, _("finished and since deleted"))
+            return deleted, step_stats.parent_of(id)
+        described = formatting.shortened(found[0][0], MAX_DESCRIPTION_CHARACTERS)
+        return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described), found[0][1]
 
 
 def _worker_link(job: Any, worker: UUID | str) -> str:

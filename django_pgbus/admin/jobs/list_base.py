@@ -203,7 +203,7 @@ class JobListAdmin(EventCopiesAdmin):
         """Attach to each row its status and its task or handler (None if the import fails), and mask secret keys."""
         paths = {_import_key(row) for row in rows}
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
-        situation = job_status.read_snapshot()
+        situation = job_status.read_snapshot().with_waits(rows)
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
         masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
         reported = {} if self.model in {Delayed, BlockedExecution} else progress.read(row.pk for row in rows)

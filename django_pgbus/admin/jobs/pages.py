@@ -209,6 +209,8 @@ class DelayedAdmin(BaseJobAdmin):
     @admin.display(description=_("due at"), ordering="due_at")
     def due(self, obj: Any) -> str:
         """Return the job's due time, both as a timestamp and relative to now."""
+        if obj.situation.waits_without_timeout(obj):
+            return gettext("no timeout")
         left = (obj.due_at - obj.situation.pauses.now).total_seconds()
         template = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
         return f"{formatting.timestamp(obj.due_at)} ({template % {'age': formatting.age(abs(left))}})"
@@ -296,7 +298,9 @@ class ArchivedAdmin(BaseJobAdmin):
         """Return the task's return value, with the values of sensitive arguments removed."""
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
-        return format_html("<pre>{}</pre>", payloads.result(obj.result, obj.payload, obj.found_task))
+        return format_html(
+            "<pre>{}</pre>", payloads.result(obj.steps.masked_result(obj.result), obj.payload, obj.found_task)
+        )
 
 
 def _since(at: Any, obj: Any) -> str:

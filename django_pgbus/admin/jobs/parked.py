@@ -190,6 +190,8 @@ class ParkedAdmin(BaseJobAdmin):
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:
         """Return the earliest time at which the job may be moved to its queue, if it has one."""
+        if obj.situation.waits_without_timeout(obj):
+            return gettext("no timeout")
         return formatting.clock(obj.due_at) or self.get_empty_value_display()
 
 

@@ -113,6 +113,8 @@ def _ready_or_running(job: Any) -> Iterator[TimelineStep]:
 
 
 def _delayed(job: Any) -> Iterator[TimelineStep]:
+    if job.situation.waits_without_timeout(job):
+        return
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
         most = job_labels.attempt_limit(job, job.found_task)
@@ -126,7 +128,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
     yield TimelineStep(
         at=job.parked_at, text=_("Parked"), detail=gettext("waiting for key %(key)s") % {"key": key}, kind="waiting"
     )
-    if job.due_at is not None:
+    if job.due_at is not None and not job.situation.waits_without_timeout(job):
         yield TimelineStep(
             at=job.due_at,
             text=_("Due"),

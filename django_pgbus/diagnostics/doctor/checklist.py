@@ -22,6 +22,7 @@ from django_pgbus.diagnostics.doctor import (
     server,
     settings,
     vacuum,
+    workflows,
     workload,
 )
 from django_pgbus.diagnostics.doctor import streams as doctor_streams
@@ -45,6 +46,7 @@ CHECKS: Final[dict[str, Check]] = {
     "dead letters": workload.dead_letters,
     "tasks": workload.tasks,
     "events": workload.events,
+    "workflows": workflows.check,
     "schedules": schedules.check,
     "streams": doctor_streams.check,
     "autovacuum": vacuum.tables,

@@ -53,7 +53,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         if not cursor or full or time.monotonic() >= deadline:
             break
         terminal.progress(f"Read {text.counted(scanned, 'job')}.")
-    snapshot = job_status.read_snapshot()
+    snapshot = job_status.read_snapshot().with_waits(jobs)
     document = {
         "jobs": list(_described(jobs, snapshot)),
         "scanned": scanned,
@@ -94,7 +94,7 @@ def summary(job: ListedJob | JobDetails, snapshot: SystemSnapshot) -> Document:
         "attempts": job.attempts,
         "enqueued_at": job.enqueued_at,
         "since": job.since,
-        "due_at": job.due_at,
+        "due_at": None if snapshot.waits_without_timeout(job) else job.due_at,
         "worker": snapshot.name_of(job.worker) if job.worker and job.state != "ready" else None,
         "batch": job.batch_id,
         "topic": job.topic,

@@ -18,6 +18,7 @@ from django_pgbus.observability.sections import (
     streams,
     uniqueness,
     workers,
+    workflows,
 )
 
 SECTIONS: Final[tuple[Section, ...]] = (
@@ -28,6 +29,7 @@ SECTIONS: Final[tuple[Section, ...]] = (
     idempotency.SECTION,
     streams.SECTION,
     batches.SECTION,
+    workflows.SECTION,
     schedules.SECTION,
     runs.SECTION,
     archive.SECTION,

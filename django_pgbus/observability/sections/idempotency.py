@@ -44,10 +44,10 @@ def read(readings: Readings) -> None:
     counts = stats.counts()
     for state in ("running", "silent", "completed"):
         readings.set(CLAIMS, getattr(counts, state), state)
-    for skipped in stats.skipped():
+    by_reason, unrouted = stats.skipped_and_unrouted()
+    for skipped in by_reason:
         readings.set(SKIPPED, skipped.number, skipped.reason)
         readings.set(EVENT_COUNT, skipped.number, "skipped", skipped.reason)
-    unrouted = stats.unrouted_total()
     readings.set(UNROUTED, unrouted)
     readings.set(EVENT_COUNT, unrouted, "unrouted", "no_handler")
 

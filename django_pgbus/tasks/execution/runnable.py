@@ -39,8 +39,9 @@ from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.tasks.masking import scrubbed
+from django_pgbus.tasks.masking import secrets_of, without
 from django_pgbus.tasks.policy import Policy, policy_of
+from django_pgbus.tasks.redaction.step_names import SensitiveSteps
 from django_pgbus.tasks.task import with_options
 
 
@@ -224,8 +225,11 @@ class RunnableTask(Runnable):
         return True
 
     def scrubbed(self, text: str, call: Call) -> str:
-        """Return `text` with the values of the task's sensitive arguments masked."""
-        return scrubbed(text, self.task, call.args, call.kwargs)
+        """Return `text` with the values of the task's sensitive arguments and workflow steps masked."""
+        secrets, run = secrets_of(self.task, call.args, call.kwargs), call.delivery.workflow
+        if run is not None:
+            secrets += SensitiveSteps.of(self.policy.sensitive).values_in(run.known_steps)
+        return without(text, secrets)
 
     def _finished(self, call: Call, value: Any) -> Any:
         """Mark the TaskResult as successful and return it. Update it in place: the task may have a reference to it."""

@@ -10,7 +10,8 @@ from __future__ import annotations
 import base64
 import hashlib
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Final
 
 from django.utils.crypto import constant_time_compare, salted_hmac
@@ -29,11 +30,20 @@ declaring_tasks: set[str] = set()
 
 def masked_key(key: str, secrets: Iterable[Any]) -> str:
     """Return `key` with secrets and fragments of secrets masked, ignoring case."""
+    return key_masker(secrets)(key)
+
+
+def key_masker(secrets: Iterable[Any]) -> Callable[[str], str]:
+    """Return `masked_key()` for these secrets as a function, which indexes them only once."""
     values = list(strings_in(list(secrets)))
     if not values:
-        return key
-    folded, known = _fold(key), {_fold(value).strip() for value in values}
-    haystack = "\x00".join(known)
+        return lambda key: key
+    known = {_fold(value).strip() for value in values}
+    return partial(_masked_key, known, "\x00".join(known), Scrubber(values))
+
+
+def _masked_key(known: set[str], haystack: str, scrub: Scrubber, key: str) -> str:
+    folded = _fold(key)
     hidden: set[int] = set()
     for at in range(len(key) - _FRAGMENT_LENGTH + 1):
         if folded[at : at + _FRAGMENT_LENGTH] in haystack:
@@ -46,9 +56,9 @@ def masked_key(key: str, secrets: Iterable[Any]) -> str:
         if word[0] in known:
             hidden.update(range(*word.span()))
     if not hidden:
-        return Scrubber(values)(key)  # The key may still contain an encoded secret.
+        return scrub(key)  # The key may still contain an encoded secret.
     masked = "".join(one if at not in hidden else "" if at - 1 in hidden else MASK for at, one in enumerate(key))
-    return Scrubber(values)(masked)
+    return scrub(masked)
 
 
 def _fold(text: str) -> str:

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any, Final, Literal
 from uuid import UUID
 
 from pydantic import Field
 
+from django_pgbus.checkpoints import stats as step_stats
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.payloads import AttemptInfo
+from django_pgbus.observability.mcp.steps import StepInfo, step_info
 from django_pgbus.progress import store as progress
 from django_pgbus.search import JobFilter, find, parse_time
 from django_pgbus.search.keys import masked_jobs
+from django_pgbus.search.masking import code_at
+from django_pgbus.search.steps import read_steps
 from django_pgbus.tasks import constraints, stats
 from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.stats import DiscardReason
@@ -48,6 +52,10 @@ Search = Annotated[
             "string. Available only if the server allows payloads. Values declared as sensitive never match."
         )
     ),
+]
+Step = Annotated[
+    int | None,
+    Field(ge=1, description="List a workflow's steps from this number, with that step's value at any size."),
 ]
 
 SEARCH_SECONDS: Final = 0.7
@@ -124,6 +132,9 @@ class JobInfo:
     `max_attempts` is null if this process cannot import `task`. `in_line_since` is when the job entered its queue. The
     uniqueness, concurrency and rate keys and `limit` are those that the job was enqueued with.
 
+    `steps` lists up to 50 of a workflow's `step_count` steps, by default the last ones. `waiting_in` is the step that
+    the job is suspended in. `parent` is the workflow that gathers this job.
+
     `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
     stopped yet.
     """
@@ -162,6 +173,10 @@ class JobInfo:
     failed_attempts: list[AttemptInfo]
     redaction: str
     progress: ProgressInfo | None
+    parent: int | None
+    step_count: int
+    steps: list[StepInfo]
+    waiting_in: StepInfo | None
 
 
 def pgbus_jobs(
@@ -205,7 +220,7 @@ def pgbus_jobs(
             "Invalid filter: `since` must not be later than `until`, and `error_group` must be a group's id."
         ) from None
     page = find(wanted, cursor=cursor, limit=limit, seconds=SEARCH_SECONDS)
-    situation = job_status.read_snapshot()
+    situation = job_status.read_snapshot().with_waits(page.jobs)
     reported = progress.read(job.id for job in page.jobs)
     return Jobs(
         jobs=[_one(job, situation, reported.get(job.id)) for job in page.jobs],
@@ -246,13 +261,15 @@ def pgbus_dead_letters(
     )
 
 
-def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) -> JobInfo:
-    """Describe one job in any state: its status, timestamps, attempts, errors and payload (redacted by default)."""
+def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, step: Step = None) -> JobInfo:
+    """Describe one job in any state: status, times, attempts, errors, workflow steps and payload (redacted by default)."""
     job = found(id)
     code = payloads.code_of(job)
-    situation = job_status.read_snapshot()
+    situation = job_status.read_snapshot().with_waits([job])
     status = describe_status(job, situation)
-    carried = payloads.of_job(job, code, show_payload=payloads.may_show(include_payload))
+    show = payloads.may_show(include_payload)
+    steps = read_steps(job.id, code_at(job.task, job.topic, job.event_id), job.payload, start=step)
+    carried = payloads.of_job(replace(job, result=steps.masked_result(job.result)), code, show_payload=show)
     bound = constraints.readable(job.constraints)
     unique, limit = bound.unique, bound.limit
     return JobInfo(
@@ -289,7 +306,11 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False) 
         result=carried.result,
         failed_attempts=carried.attempts,
         redaction=payloads.why_redacted(include_payload),
-        progress=_progress(progress.read([job.id]).get(job.id), show_message=payloads.may_show(include_payload)),
+        progress=_progress(progress.read([job.id]).get(job.id), show_message=show),
+        parent=None if job.batch_id is None else step_stats.parent_of(job.batch_id),
+        step_count=steps.total,
+        steps=[step_info(one, show_payload=show) for one in steps.steps],
+        waiting_in=None if steps.waiting is None else step_info(steps.waiting, show_payload=show),
     )
 
 

@@ -136,7 +136,7 @@ def _load_context(job: JobDetails) -> JobFacts:
     return JobFacts(
         job=job,
         code=payloads.code_of(job),
-        now=job_status.read_snapshot(),
+        now=job_status.read_snapshot().with_waits([job]),
         bound=bound,
         ahead=ahead,
         lock=None if lock is None else lock_of(lock, waiting_for.get(lock.key, Count(0))),
@@ -207,7 +207,7 @@ def _running(context: JobFacts) -> Iterator[str]:
 
 
 def _delayed(context: JobFacts) -> Iterator[str]:
-    yield _due(context.job)
+    yield "" if context.now.waits_without_timeout(context.job) else _due(context.job)
     yield _attempt(context)
     yield _paused_by(context)
 
@@ -216,7 +216,7 @@ def _parked(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.since is not None:
         yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
-    yield _due(job)
+    yield "" if context.now.waits_without_timeout(job) else _due(job)
     if job.waits_for == "key":
         yield from _behind_lock(context)
     elif job.waits_for == "rate":

@@ -1,0 +1,124 @@
+"""The workflow parts of a job's page: its steps and what it is waiting for."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final
+
+from django.contrib.admin.utils import quote
+from django.http import HttpRequest
+from django.template.defaultfilters import filesizeformat
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from django.utils.translation import gettext, ngettext, pgettext_lazy
+
+from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.jobs.event_copies import is_copy
+from django_pgbus.batches.models import Batch
+from django_pgbus.batches.stats import BatchStats
+from django_pgbus.diagnostics.job_status import StatusKind, Text
+from django_pgbus.queues.models import Archived, DeadLetter
+from django_pgbus.search.masking import Code
+from django_pgbus.search.steps import PAGE_SIZE, JobSteps, ShownStep, read_steps
+from django_pgbus.tasks.results import parsed_id
+
+PARAMETER: Final = "step"  # the number of the first step to list
+MAX_INLINE_CHARACTERS: Final = 100  # A longer value is collapsed.
+STATES: Final[dict[str, tuple[StatusKind, Text]]] = {
+    "done": (StatusKind.READY, pgettext_lazy("state of a workflow step", "done")),
+    "waiting": (StatusKind.WAITING, pgettext_lazy("state of a workflow step", "waiting")),
+    "timed_out": (StatusKind.WAITING, pgettext_lazy("state of a workflow step", "timed out")),
+    "failed": (StatusKind.LOST, pgettext_lazy("state of a workflow step", "failed")),
+    "unfinished": (StatusKind.WAITING, pgettext_lazy("state of a workflow step", "not finished")),
+}
+
+
+def steps_of(request: HttpRequest, job: Any) -> JobSteps:
+    """Return the page of the job's steps that the request asks for."""
+    code = Code("handler" if is_copy(job) else "task", job.found_task)
+    return read_steps(job.pk, code, job.payload, start=_start(request))
+
+
+def steps_context(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, Any]:
+    """Return the template context for the job's steps, which is empty if it has none."""
+    found: JobSteps = job.steps
+    if not found.steps:
+        return {}
+    first, last = found.steps[0].number, found.steps[-1].number
+    links = []
+    if first > 1:
+        links += [(gettext("First steps"), _url(1)), (gettext("Earlier steps"), _url(max(first - PAGE_SIZE, 1)))]
+    if last < found.total:
+        links += [(gettext("Later steps"), _url(last + 1)), (gettext("Last steps"), "?#pgbus-steps")]
+    numbers = {"first": first, "last": last, "total": found.total}
+    return {
+        "rows": [_row(page, request, job, step) for step in found.steps],
+        "waiting": found.waiting and found.waiting.state == "waiting" and _waiting(page, request, found.waiting),
+        "range": gettext("Steps %(first)s to %(last)s of %(total)s.")
+        % {name: formatting.number(number) for name, number in numbers.items()},
+        "links": links,
+    }
+
+
+def _start(request: HttpRequest) -> int | None:
+    return parsed_id(request.GET.get(PARAMETER, ""))
+
+
+def _url(number: int) -> str:
+    return f"?{PARAMETER}={number}#pgbus-steps"
+
+
+def _row(page: PgbusAdmin, request: HttpRequest, job: Any, step: ShownStep) -> dict[str, Any]:
+    state = "unfinished" if step.state == "waiting" and isinstance(job, Archived | DeadLetter) else step.state
+    colour, label = STATES.get(state, (StatusKind.WAITING, state))
+    row = {
+        "number": formatting.number(step.number),
+        "name": formatting.printable(step.name),
+        "kind": f"{step.kind}, atomic" if step.atomic and step.kind == "step" else step.kind,
+        "colour": colour.value,
+        "state": label,
+        "started": formatting.timestamp(step.started_at),
+        "took": formatting.between(step.started_at, step.finished_at),
+        "detail": _detail(page, request, step),
+    }
+    if step.too_large:
+        return {**row, "size": filesizeformat(step.size or 0), "value_url": _url(step.number)}
+    if step.size is None or step.kind == "sleep":
+        return row
+    line = json.dumps(step.value, ensure_ascii=False)
+    return {
+        **row,
+        "value": formatting.shortened(line, MAX_INLINE_CHARACTERS),
+        "whole": payloads.pretty(step.value) if len(line) > MAX_INLINE_CHARACTERS else "",
+        "open": step.number == _start(request),
+    }
+
+
+def _detail(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> SafeString | str:
+    """Return the end of a sleep, the key and timeout of a receive, or the progress of a gather."""
+    time = {"time": formatting.timestamp(step.due_at)}
+    if step.kind == "sleep" and step.due_at:
+        return gettext("until %(time)s") % time
+    if step.kind == "receive":
+        timeout = gettext("timeout at %(time)s") % time if step.due_at else gettext("no timeout")
+        key = format_html('<code class="pgbus-key">{}</code>', formatting.printable(step.key))
+        return format_html("{} {}, {}", gettext("message key"), key, timeout)
+    return "" if step.children is None else _children(page, request, step.children)
+
+
+def _children(page: PgbusAdmin, request: HttpRequest, batch: BatchStats) -> SafeString | str:
+    counts = {name: formatting.count(getattr(batch, name)) for name in ("done", "total", "failed")}
+    text = ngettext("%(done)s of %(total)s child ended", "%(done)s of %(total)s children ended", batch.total.number)
+    if batch.failed.number:
+        text += ", " + ngettext("%(failed)s failed", "%(failed)s failed", batch.failed.number)
+    url = page.link(request, Batch, "change", quote(batch.id))
+    return format_html('<a href="{}">{}</a>', url, text % counts) if url else text % counts
+
+
+def _waiting(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> dict[str, str]:
+    return {
+        "number": formatting.number(step.number),
+        "name": formatting.printable(step.name),
+        "detail": _detail(page, request, step),
+    }

@@ -1,0 +1,57 @@
+"""Workflows for the tests of the admin, the command line and the MCP tools."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from decimal import Decimal
+
+from django_pgbus import GiveUp, limits_concurrency, task, workflows
+
+CARD = "4242-4242-4242-4242"
+SESSION = "session-7f3a9c1e"
+
+
+@task(sensitive=("card", "step:login", "step:code-*"))
+def fulfil(order, card=CARD, *, fail=False):
+    session = workflows.step("login", lambda: SESSION)
+    workflows.step(f"charge {card}", lambda: {"card": card, "session": session, "amount": Decimal("19.99")})
+    workflows.step("reserve", lambda: [f"parcel-{number}" for number in range(12)], atomic=True)
+    workflows.step("invoice", lambda: f"{'x' * 3000} {card} {session} end-of-invoice")
+    if fail:
+        raise GiveUp(f"Refused {session}.")
+    workflows.receive("paid", key=f"order-{order}/{card}", timeout=timedelta(days=1))
+    workflows.receive("code-1", key=f"code-{order}")
+    return f"shipped in {session}"
+
+
+@task
+def naps():
+    workflows.sleep("cool-off", timedelta(hours=1))
+
+
+@task
+@limits_concurrency(to=1)
+def naps_with_a_limit():
+    workflows.sleep("cool-off", timedelta(hours=1))
+
+
+@task(sensitive=("card",))
+def label(card):
+    return card
+
+
+@task
+def looks_up():
+    return workflows.step("look up", lambda: CARD)
+
+
+@task
+def gathers():
+    workflows.gather("labels", [(label, [CARD]), (label.using(run_after=timedelta(hours=1)), [CARD])])
+
+
+@task
+def echoes(text):
+    workflows.step(text, lambda: text)
+    workflows.step("long", lambda: [text] * 5)
+    workflows.receive(f"{text} again", key=text)
