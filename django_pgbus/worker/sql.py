@@ -91,7 +91,20 @@ DELETE_UNRESPONSIVE = Statement(
 # rows are purged regularly are not checked, because finding their first live row can mean reading many dead rows.
 IN_USE = Statement(
     sql="""
-    SELECT EXISTS (SELECT FROM pgbus_delayed)
+    WITH RECURSIVE soonest AS ( -- the first delayed job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_delayed ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM soonest
+        CROSS JOIN LATERAL (
+            SELECT delayed.queue, delayed.due_at
+            FROM pgbus_delayed AS delayed
+            WHERE delayed.queue > soonest.queue
+            ORDER BY delayed.queue, delayed.due_at
+            LIMIT 1
+        ) AS following
+    )
+    SELECT EXISTS (SELECT FROM soonest WHERE due_at <= statement_timestamp())
                OR EXISTS (SELECT FROM pgbus_blocked_executions)
                OR EXISTS (SELECT FROM pgbus_semaphore_slots) AS waiting,
            EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,

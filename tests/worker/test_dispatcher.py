@@ -78,6 +78,17 @@ def test_a_sweep_runs_once_there_is_a_row_of_its_kind(make, name):
     assert name in swept()
 
 
+def test_delayed_jobs_need_no_sweep_until_one_is_due():
+    insert = (
+        "INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) VALUES (%s, %s, 't', '{}', now() + %s::interval)"
+    )
+    execute(insert, [1, "a", "1 day"])
+    execute(insert, [2, "b", "1 day"])
+    assert "promote waiting jobs" not in swept()
+    execute(insert, [3, "b", "-1 second"])
+    assert "promote waiting jobs" in swept()
+
+
 def test_each_sweep_is_of_something_that_is_asked_for():
     assert {sweep.needs for sweep in SWEEPS} == {None, *sql.IN_USE.row()._fields}
 
