@@ -1,29 +1,13 @@
 """The read-only statements behind `stats.py` for delayed jobs. They are bounded like those in `stats_sql.py`."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.stats_sql import distinct_queues
 
 # Finds the jobs that are delayed for a given reason. Searches only the jobs that are due first in each queue. Retries
 # are normally due within minutes, so they are among those.
 SOONEST = Statement(
-    sql="""
-    WITH RECURSIVE later AS (
-        (
-            SELECT queue
-            FROM pgbus_delayed
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM later
-        CROSS JOIN LATERAL (
-            SELECT delayed.queue
-            FROM pgbus_delayed AS delayed
-            WHERE delayed.queue > later.queue
-            ORDER BY delayed.queue
-            LIMIT 1
-        ) AS following
-    ), named AS (
+    sql=f"""
+    WITH RECURSIVE {distinct_queues("later", "pgbus_delayed")}, named AS (
         SELECT queue
         FROM later
         LIMIT %(most)s::int
@@ -43,7 +27,7 @@ SOONEST = Statement(
     WHERE soonest.reason = %(reason)s::text
     ORDER BY soonest.due_at
     LIMIT %(limit)s::int
-    """
+    """  # noqa: S608
 )
 
 # One page of delayed jobs by due time, from one queue or from all. The index is on (queue, due_at), so this merges the
@@ -107,25 +91,8 @@ DUE_LAST = Statement(sql=_BY_DUE_TIME.format(direction="DESC", end="-infinity", 
 # Counts the overdue and the retrying jobs of each queue. Reads only the delayed jobs that are due first. Overdue jobs,
 # and retries due within minutes, are among those.
 DELAYS = Statement(
-    sql="""
-    WITH RECURSIVE later AS (
-        (
-            SELECT queue
-            FROM pgbus_delayed
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM later
-        CROSS JOIN LATERAL (
-            SELECT delayed.queue
-            FROM pgbus_delayed AS delayed
-            WHERE delayed.queue > later.queue
-            ORDER BY delayed.queue
-            LIMIT 1
-        ) AS following
-    ), known AS (
+    sql=f"""
+    WITH RECURSIVE {distinct_queues("later", "pgbus_delayed")}, known AS (
         SELECT queue
         FROM later
         LIMIT %(most)s::int
@@ -149,5 +116,5 @@ DELAYS = Statement(
         ) AS first
     ) AS front
     ORDER BY known.queue
-    """
+    """  # noqa: S608
 )

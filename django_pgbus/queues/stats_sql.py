@@ -7,11 +7,38 @@ there are. The row budget (`budget`) is divided among the queues, so that a hund
 
 from django_pgbus.postgres import Statement
 
+
+def distinct_queues(name: str, table: str) -> str:
+    """
+    Return a recursive CTE, called `name`, that lists the queues in a table with a loose index scan.
+
+    Keep it short: `QUEUES` contains it twice, and psycopg does not cache statements of more than 4,096 characters.
+    """
+    return f"""{name} AS (
+        (
+            SELECT queue
+            FROM {table}
+            ORDER BY queue
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.queue
+        FROM {name}
+        CROSS JOIN LATERAL (
+            SELECT queue
+            FROM {table}
+            WHERE queue > {name}.queue
+            ORDER BY queue
+            LIMIT 1
+        ) AS following
+    )"""  # noqa: S608
+
+
 # Counts the ready, running, delayed and dead jobs of each queue. The index does not show whether a job is running.
 # But workers claim jobs in index order and a requeued job goes to the back, so running jobs are always at the front. The
 # statement reads only those rows from the table, and counts the others in the index.
 QUEUES = Statement(
-    sql="""
+    sql=f"""
     WITH RECURSIVE line AS (
         (
             SELECT queue, priority, suspect
@@ -29,41 +56,7 @@ QUEUES = Statement(
             ORDER BY queue, priority, suspect
             LIMIT 1
         ) AS following
-    ), later AS (
-        (
-            SELECT queue
-            FROM pgbus_delayed
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM later
-        CROSS JOIN LATERAL (
-            SELECT queue
-            FROM pgbus_delayed
-            WHERE queue > later.queue
-            ORDER BY queue
-            LIMIT 1
-        ) AS following
-    ), graves AS (
-        (
-            SELECT queue
-            FROM pgbus_dead_letters
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM graves
-        CROSS JOIN LATERAL (
-            SELECT queue
-            FROM pgbus_dead_letters
-            WHERE queue > graves.queue
-            ORDER BY queue
-            LIMIT 1
-        ) AS following
-    ), levels AS (
+    ), {distinct_queues("later", "pgbus_delayed")}, {distinct_queues("graves", "pgbus_dead_letters")}, levels AS (
         SELECT queue, priority, suspect
         FROM line
         LIMIT %(most)s::int
@@ -166,63 +159,14 @@ QUEUES = Statement(
     LEFT JOIN pgbus_queue_states AS state ON state.queue = known.queue
         AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
     ORDER BY known.queue
-    """
+    """  # noqa: S608
 )
 
 NAMES = Statement(
-    sql="""
-    WITH RECURSIVE line AS (
-        (
-            SELECT queue
-            FROM pgbus_messages
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM line
-        CROSS JOIN LATERAL (
-            SELECT message.queue
-            FROM pgbus_messages AS message
-            WHERE message.queue > line.queue
-            ORDER BY message.queue
-            LIMIT 1
-        ) AS following
-    ), later AS (
-        (
-            SELECT queue
-            FROM pgbus_delayed
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM later
-        CROSS JOIN LATERAL (
-            SELECT delayed.queue
-            FROM pgbus_delayed AS delayed
-            WHERE delayed.queue > later.queue
-            ORDER BY delayed.queue
-            LIMIT 1
-        ) AS following
-    ), graves AS (
-        (
-            SELECT queue
-            FROM pgbus_dead_letters
-            ORDER BY queue
-            LIMIT 1
-        )
-        UNION ALL
-        SELECT following.queue
-        FROM graves
-        CROSS JOIN LATERAL (
-            SELECT letter.queue
-            FROM pgbus_dead_letters AS letter
-            WHERE letter.queue > graves.queue
-            ORDER BY letter.queue
-            LIMIT 1
-        ) AS following
-    )
+    sql=f"""
+    WITH RECURSIVE {distinct_queues("line", "pgbus_messages")},
+    {distinct_queues("later", "pgbus_delayed")},
+    {distinct_queues("graves", "pgbus_dead_letters")}
     SELECT named.queue
     FROM (
         SELECT queue FROM (SELECT queue FROM line LIMIT %(most)s::int) AS standing
@@ -237,7 +181,7 @@ NAMES = Statement(
     ) AS named
     ORDER BY named.queue
     LIMIT %(most)s::int
-    """
+    """  # noqa: S608
 )
 
 # Lists the paused queues. Returns at least one row, so that the caller gets the database's time even if no queue is
