@@ -303,20 +303,19 @@ class WorkerProcess:
     # --- callbacks between the loops --------------------------------------------------------------------
 
     def _on_notifications(self, notifications: list[Any]) -> None:
+        for_fetch_loop = []
         for notification in notifications:
-            if notification[0] == "stream":
-                self._stream_loop.on_notifications([notification[1]], keep_polling=not isinstance(notification, Calm))
-        if any(notification[0] == SCHEDULES_CHANGED for notification in notifications):
-            self._scheduler.schedules_changed()
-        if jobs := [notification for notification in notifications if self._concerns_jobs(notification)]:
-            self._fetch_loop.on_notifications(jobs)
-
-    def _concerns_jobs(self, notification: list[Any]) -> bool:
-        """Return whether the fetch loop needs a notification. Traffic in other workers' queues must not make it poll."""
-        match notification:
-            case ["ready", str(queue), *_]:
-                return self._plan.serves(queue)
-        return notification[0] not in ("stream", SCHEDULES_CHANGED)
+            match notification:
+                case ["stream", stream, *_]:
+                    self._stream_loop.on_notifications([stream], keep_polling=not isinstance(notification, Calm))
+                case [kind, *_] if kind == SCHEDULES_CHANGED:
+                    self._scheduler.schedules_changed()
+                case ["ready", str(queue), *_] if not self._plan.serves(queue):
+                    pass  # Traffic in other workers' queues must not make this process poll.
+                case _:
+                    for_fetch_loop.append(notification)
+        if for_fetch_loop:
+            self._fetch_loop.on_notifications(for_fetch_loop)
 
     def _catch_up(self) -> None:
         self._fetch_loop.catch_up()
