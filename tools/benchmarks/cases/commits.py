@@ -40,7 +40,7 @@ def run(bench: Bench) -> Report:
             lost += listening(bench, database, 2 * seconds, found)
         names = ("working", "working_silent")
         with bench.server.fresh("pgbus", bench.install_ours) as database:
-            lost += blocks(bench, database, "*", names if number % 2 else names[::-1], seconds, found)
+            lost += blocks(bench, database, names if number % 2 else names[::-1], seconds, found)
         runs.append(found)
     runs = bench.in_calm(runs)
     ratios = {
@@ -68,15 +68,13 @@ def listening(bench: Bench, database: Database, seconds: float, found: dict[str,
     return int(rates["sent"] - database.value(ALL))
 
 
-def blocks(
-    bench: Bench, database: Database, queues: str, names: tuple[str, ...], seconds: float, found: dict[str, Any]
-) -> int:
+def blocks(bench: Bench, database: Database, names: tuple[str, ...], seconds: float, found: dict[str, Any]) -> int:
     """Let the clients enqueue in one way, the other, and back; return how many jobs are gone."""
     database.settle()
     bench.counters.clear()
     rates: dict[str, list[float]] = {name: [] for name in names}
     sent = 0
-    with Worker(OURS, bench.counters, database, "--queues", queues, "--processes", str(WORKERS)) as worker:
+    with Worker(OURS, bench.counters, database, "--queues", "*", "--processes", str(WORKERS)) as worker:
         for name in (*names, *reversed(names)):
             worker.check()
             wake = int(not name.endswith("silent"))
