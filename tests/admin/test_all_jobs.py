@@ -156,7 +156,9 @@ def test_only_what_a_person_may_see_is_listed(places: Places, login: Login) -> N
 
 
 def test_an_id_finds_a_job_wherever_it_is(places: Places, admin_client: Client) -> None:
-    for job in (places.ready, places.running, places.delayed, places.parked, places.dead, places.archived):
+    makers = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.an_archived)
+    # A number is also searched for as text, so a short id could match the arguments or the error of another job.
+    for job in [make(id=id) for id, make in enumerate(makers, 987_654_321)]:
         assert found(admin_client, q=f" {job.pk} ") == [job.pk]
         (row,) = page(admin_client, q=job.pk).context["rows"]
         assert row["url"] == reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk])
