@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import socket
+from functools import partialmethod
 from types import SimpleNamespace
 
 import pytest
@@ -24,8 +25,10 @@ def _frozen_clock(monkeypatch):
 
 
 @pytest.fixture
-def serve():
+def serve(monkeypatch):
     servers = []
+    # `close()` waits for the server's next poll, which is up to half a second away by default.
+    monkeypatch.setattr(http_health._Server, "serve_forever", partialmethod(http_health._Server.serve_forever, 0.01))
 
     def start(look):
         server = HealthServer(("127.0.0.1", 0), look)
