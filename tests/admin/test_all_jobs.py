@@ -147,7 +147,7 @@ def test_tabs_lead_to_each_state_with_its_number(places: Places, admin_client: C
 def test_only_what_a_person_may_see_is_listed(places: Places, login: Login) -> None:
     client = login("view_message", "view_deadletter")
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)
-    assert found(client, q=places.delayed.pk) == []
+    assert found(client, q=rows.a_delayed(id=987_654_321).pk) == []  # A short id could match an argument or an error.
     assert '<select name="action"' not in page(client).content.decode()
     assert [str(tab["label"]) for tab in page(client).context["tabs"]] == ["All", "Ready", "Running", "Dead", "Errors"]
 

@@ -87,7 +87,7 @@ def test_a_choice_finds_its_rows(model: str, field: str, make: Any, admin_client
 
 
 def test_a_search_is_for_an_id_or_part_of_a_path(places: Places, admin_client: Client) -> None:
-    charge = rows.a_message(task="tests.admin.tasks.charge")
+    charge = rows.a_message(id=987_654_321, task="tests.admin.tasks.charge")  # A short id could match an argument.
     assert found(admin_client, "message", q=str(charge.pk)) == [charge.pk]
     assert found(admin_client, "message", q=" CHARGE ") == [charge.pk]
     assert found(admin_client, "message", q="99999999999999999999") == []
