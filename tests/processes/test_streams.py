@@ -19,6 +19,16 @@ COMMITTED = pytest.mark.django_db(transaction=True, available_apps=["django_pgbu
 
 FOLLOWERS = {"INSTALLED_APPS": [*WORKER_APPS, "tests.processes.followers"]}
 LEASE = 2
+LAST_START = "SELECT pid, at FROM process_test_runs WHERE name = %s AND event = 'began' ORDER BY id DESC LIMIT 1"
+# A lease that was taken after the given start may belong to a live process, and is left alone.
+EXPIRE_ENTRY = """
+    UPDATE pgbus_stream_exceptions
+    SET until = clock_timestamp()
+    WHERE position = %s
+      AND status = 'running'
+      AND until > clock_timestamp()
+      AND until < %s + make_interval(secs => %s)
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -101,6 +111,18 @@ def runner_of(name, event="began"):
     )
 
 
+def wait_until_dead(position, *, attempts, lease):
+    """Wait until an entry that ends its processes is a dead letter. Expire its lease early whenever a process has exited."""
+
+    def is_dead():
+        for pid, at in execute(LAST_START, f"step {position}"):
+            if not alive(pid):
+                execute(EXPIRE_ENTRY, position, at, lease)
+        return failed() == [(position, "dead", attempts)]
+
+    until(is_dead, 100)
+
+
 # --- killed ---------------------------------------------------------------------------------------------
 
 
@@ -149,7 +171,7 @@ def test_the_ranges_of_a_worker_that_is_killed_as_a_whole_are_handled_when_their
 def test_a_range_that_kills_its_processes_is_taken_apart_and_only_the_entry_that_does_it_dies(follow):
     worker = follow("*/entries", processes=2, lease=15)
     appended(12, n6={"kills": True})
-    until(lambda: failed() == [(6, "dead", 3)], 100)
+    wait_until_dead(6, attempts=3, lease=15)
     done_with(12)
     assert [times > 0 for times in ended(12)] == [n != 6 for n in range(1, 13)]
     assert began(6) == 3 + 3, "three times in its range, and three times alone"
@@ -265,7 +287,7 @@ def test_timeout_ends_an_entry(follow):
 def test_an_entry_that_does_not_end_at_its_timeout_ends_its_process_and_dies_at_last(follow):
     worker = follow("*/limited", processes=2, lease=15, hard_margin=0.5)
     appended(4, n2={"seconds": 60, "stubborn": True})
-    until(lambda: failed() == [(2, "dead", 2)], 100)
+    wait_until_dead(2, attempts=2, lease=15)
     done_with(4, "limited")
     assert [times > 0 for times in ended(4)] == [True, False, True, True]
     assert worker.stop() == 0
