@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import gc
 from unittest import mock
 
@@ -14,11 +15,12 @@ from django.test import TestCase, TransactionTestCase, testcases
 
 from django_pgbus.streams import stream
 
-# Skip tables with no pages and no statistics: they need no TRUNCATE. Partitioned tables never have pages.
+# Skip views, missing tables, and tables with no pages and no statistics. Partitioned tables never have pages.
 USED_TABLES = """
     SELECT relname
     FROM pg_class
     WHERE relname = ANY (%s::name[])
+      AND relkind IN ('r', 'p')
       AND pg_table_is_visible(oid)
       AND (relkind = 'p' OR reltuples >= 0 OR pg_relation_size(oid) > 0)
 """
@@ -33,9 +35,25 @@ KEPT_TABLES = {"auth_permission", "django_content_type"}  # Tests only read them
 flushed = set()  # aliases that have lost the subscriptions and streams that `migrate` created
 
 
-def pytest_collection_finish():
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
     """Exclude the collected tests from garbage collection: they live until the end anyway."""
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    """Let one xdist worker at a time import a test module, so that the others find its bytecode in the cache."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        return (yield)
 
 
 def run_pgbus_receivers(alias):
@@ -59,7 +77,7 @@ def reset_pgbus(*, db, **kwargs):
 def truncate_used_tables(test):
     for alias in test._databases_names(include_mirrors=False):
         connection = connections[alias]
-        tables = set(connection.introspection.django_table_names(only_existing=True, include_views=False)) - KEPT_TABLES
+        tables = set(connection.introspection.django_table_names()) - KEPT_TABLES
         with connection.cursor() as cursor:
             cursor.execute(USED_TABLES, [list(tables)])
             used = [name for (name,) in cursor.fetchall()]
