@@ -91,6 +91,7 @@ def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     assert sum(result["faults"].values()) >= 2
     assert result["workload"]["plain"]["sent"] > 0
     assert result["workload"]["streams"]["sent"] > 0
+    assert result["workload"]["workflow"]["archive"] > 0
     assert result["workload"]["schedules"]["enqueued"] > 0
     assert result["seen"]["connections through the proxy"] > 0
 

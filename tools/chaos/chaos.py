@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from random import Random
 from typing import Any, Final
 
 from django.db import connection, transaction
@@ -21,6 +22,9 @@ from tools.chaos.fleet import APPS, LEASE, PROCESSES, Fleet
 from tools.chaos.producers import KINDS, Producer
 from tools.chaos.samples import Sampler
 from tools.chaos.streams import Streams
+from tools.chaos.workflows import checks as workflow_checks
+from tools.chaos.workflows import reading, sending
+from tools.chaos.workflows import tables as workflow_tables
 from tools.storm.patience import patiently
 from tools.storm.sending import Sender
 
@@ -88,7 +92,7 @@ class Chaos:
     def run(self) -> Found:
         """Let it happen and return what was seen."""
         began = time.monotonic()
-        execute(tables.CREATE)
+        execute(tables.CREATE + workflow_tables.CREATE)
         events.declare()
         self.schedules = schedules.Schedules(enabled="schedules" in self.plan.kinds)
         wanted = STREAM_PRODUCERS if "streams" in self.plan.kinds else 0
@@ -96,11 +100,13 @@ class Chaos:
         sampler = Sampler(self.server.postgres.dsn, self.fleet.children, self.starved.append)
         producers = self._producers()
         everybody = [*producers, *self.streams.producers]
+        messenger = sending.Messenger(self.plan.seed, self.server.settings)
         try:
             self.fleet.begin()
             sampler.start()
             time.sleep(1.0)
-            for producer in everybody:
+            sending.send_one_of_each(Random(self.plan.seed), self.plan.kinds)
+            for producer in (*everybody, messenger):
                 producer.start()
             self.storm(producers)
             _end(everybody)
@@ -108,14 +114,15 @@ class Chaos:
             self.faults.calm()
             self.schedules.end(self.plan.patience, self.faults.revive)
             unsettled = self.settle()
+            _end([messenger])
             time.sleep(QUIET)
             sampler.wait_for_job_sessions_to_close()
             sampler.stopping.set()
             sampler.join(10)
-            self.read(producers, sampler, unsettled)
+            self.read(producers, messenger, sampler, unsettled)
             self.found.wrong["workers"] = self.faults.wrong + self.fleet.stop()
         finally:
-            _end(everybody)
+            _end([*everybody, messenger])
             sampler.stopping.set()
             self.fleet.close()
         self.found.seconds = time.monotonic() - began
@@ -186,19 +193,19 @@ class Chaos:
             time.sleep(0.1)
         return left
 
-    def read(self, producers: Iterable[Producer], sampler: Sampler, unsettled: int) -> None:
+    def read(self, producers: list[Producer], messenger: Sender, sampler: Sampler, unsettled: int) -> None:
         """Read the books and check them."""
         execute(tables.INDEXES)
         execute(tables.END_CANCELLED_RUNS)
         with transaction.atomic():  # one snapshot: workers may be at it still
             execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-            self._check(producers, sampler)
+            self._check(producers, messenger, sampler)
         found = self.found
         found.seen = {
             "unsettled": unsettled,
             "workers started again": self.faults.revived,
             "lost connections of producers": sum(producer.lost_connections for producer in producers),
-            "kinds tried": dict(sum((producer.tried for producer in producers), Counter())),
+            "kinds tried": dict(sum((producer.tried for producer in (*producers, messenger)), Counter())),
             "looks": sampler.samples.looks,
             "most sessions": max((sum(one.values()) for one in sampler.samples.sessions), default=0),
             "sessions in the end": dict(sampler.samples.sessions[-1]) if sampler.samples.sessions else {},
@@ -208,7 +215,7 @@ class Chaos:
             **found.seen,
         }
 
-    def _check(self, producers: Iterable[Producer], sampler: Sampler) -> None:
+    def _check(self, producers: list[Producer], messenger: Sender, sampler: Sampler) -> None:
         found = self.found
         found.faults = dict(self.faults.happened)
         books = records.read(execute, undone={id for producer in producers for id in producer.undone})
@@ -219,8 +226,11 @@ class Chaos:
         found.wrong |= self.streams.check(causes, self.faults.happened["restart"]) | self.schedules.check()
         found.workload = books.workload() | {"events": events.workload(), "streams": self.streams.workload()}
         found.workload["schedules"] = self.schedules.workload()
+        workflows = reading.read(books, self.plan.kinds)
+        found.wrong |= workflow_checks.check(workflows)
+        found.workload["workflow parts"] = reading.workload(workflows)
         found.wrong["producers"] = [
-            f"{producer.name}: {producer.failed!r}" for producer in producers if producer.failed is not None
+            f"{sender.name}: {sender.failed!r}" for sender in (*producers, messenger) if sender.failed is not None
         ]
         found.seen = books.seen()
 

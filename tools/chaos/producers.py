@@ -17,6 +17,7 @@ from django.db import connection, transaction
 from django_pgbus import Batch, cancel, publish_many
 from tools.chaos import control_tasks, events, schedules, tasks
 from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, SENT
+from tools.chaos.workflows import sending
 from tools.storm import batches, event_handlers
 from tools.storm.sending import Sender
 
@@ -46,6 +47,8 @@ KINDS: Final[dict[str, int]] = {
     "expiring": 6,
     "rate_limited": 2,
     "debounced": 8,
+    "workflows": 6,
+    "chains": 3,
     "events": 8,
     "schedules": 4,
     "streams": 0,  # by producers of their own
@@ -229,6 +232,14 @@ class Producer(Sender):
             _execute(CALLED, [id, key, argument])
             self.stopping.wait(self._seconds())
             transaction.set_rollback(self.random.random() < 0.15)
+
+    def send_workflows(self) -> None:
+        sending.send_workflow(self.random)
+        self.tried["workflows"] += 1
+
+    def send_chains(self) -> None:
+        sending.send_chain(self.random, roll_back=self.random.random() < 0.1)
+        self.tried["chains"] += 1
 
     def send_events(self) -> None:
         """Publish some, of which some were published before."""

@@ -19,6 +19,8 @@ LEFT: Final = {
     "parked": "SELECT id, task || ', waits for ' || key FROM pgbus_blocked_executions",
 }
 OUTCOME: Final = "CASE WHEN note = 'expired' THEN 'expired' ELSE outcome END"
+# The batches that `gather` creates have no callbacks. The check `gathers` covers their jobs.
+GATHERED: Final = "SELECT batch_id FROM pgbus_steps WHERE batch_id IS NOT NULL"
 HELD: Final = {
     "slot": "SELECT message_id, key FROM pgbus_semaphore_slots",
     "key": "SELECT message_id, key FROM pgbus_uniqueness_keys",
@@ -201,6 +203,7 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
             endings[id].append(Ending(place, *rest))
     seen = books.read(execute)
     members = Counter(one.batch for one in sent.values() if one.batch is not None)
+    gathered = {id for (id,) in execute(GATHERED)}
     return Records(
         sent=sent,
         undone=set(undone) - sent.keys(),
@@ -218,7 +221,7 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         held=[f"#{id} holds the {what} {key}" for what, text in HELD.items() for id, key in execute(text)],
         over_the_limit=seen.over_the_limit(),
         two_holders=seen.together(),
-        batches=batches.wrong_at_the_end(execute, dict(members)),
+        batches=batches.wrong_at_the_end(execute, dict(members), gathered),
         pauses=pauses(execute("SELECT queue, paused, at FROM chaos_pauses ORDER BY at")),
         full=seen.full(),
         of_batches=len(members),
@@ -226,7 +229,9 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         deadlines={id: Deadline(*rest) for id, *rest in execute("SELECT id, earliest, latest FROM chaos_deadlines")},
         calls=[Call(*row) for row in execute("SELECT id, key, argument, since, at FROM chaos_calls ORDER BY call")],
         unreleased=[f"#{id} still held {key}" for id, key in execute("SELECT id, key FROM chaos_unreleased")],
-        failed_in_batch=dict(execute("SELECT id, failed FROM pgbus_batches")),
+        failed_in_batch={
+            id: failed for id, failed in execute("SELECT id, failed FROM pgbus_batches") if id not in gathered
+        },
     )
 
 

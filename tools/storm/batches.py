@@ -8,6 +8,7 @@ end each batch has called back once.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from typing import Any, Final
 
 from tools.storm import tasks
@@ -44,12 +45,12 @@ CALLED: Final = """
 """
 
 
-def wrong_at_the_end(execute: Execute, members: dict[int, int]) -> list[str]:
-    """Return what is wrong with the batches once everything is settled; `members` are those that were sent."""
+def wrong_at_the_end(execute: Execute, members: dict[int, int], ignored: Collection[int] = ()) -> list[str]:
+    """Return what is wrong with the batches, apart from `ignored`, at the end. `members` counts the jobs sent in each."""
     finish, success, failure = (task.module_path for task in CALLBACKS.values())
     called = Counter(execute(CALLED, [finish, success, failure]))
     found = []
-    ended = {id: rest for id, *rest in execute(ENDED)}
+    ended = {id: rest for id, *rest in execute(ENDED) if id not in ignored}
     if ended.keys() != members.keys():
         found.append(f"{len(members)} batches were committed, {len(ended)} are there")
     for id, (total, succeeded, failed, finished) in ended.items():

@@ -1,0 +1,1 @@
+"""Workflows and chains in the chaos run: their tasks, their producers and their checks."""
