@@ -247,9 +247,9 @@ class WorkerProcess:
         self._completer.prompt = True
         self._scheduler.drain()
         self._fetch_loop.drain()
-        self._stream_loop.drain()
         for delivery in self._held.all():
             delivery.draining = True
+        self._stream_loop.drain()
         if code == RECYCLE:
             # The process is being replaced because it reached its job, memory or age limit, so wait for its jobs without a
             # time limit. Otherwise a long job could be interrupted by every replacement and never finish.
