@@ -34,6 +34,17 @@ RECHECK_SECONDS: Final = 3600.0
 # A redriven child has left its batch and cannot wake the parent, which polls for it instead.
 REDRIVEN_POLL_SECONDS: Final = 10.0
 MAX_FAILURES_IN_MESSAGE: Final = 5
+# The attributes in which two copies of a task from using() can differ.
+USING_OPTIONS: Final = (
+    "priority",
+    "queue_name",
+    "run_after",
+    "backend",
+    "max_attempts",
+    "timeout",
+    "expires",
+    "overridden",
+)
 
 
 def gather(name: str, calls: Iterable[CallLike]) -> list[Any]:
@@ -91,9 +102,10 @@ def _checked_calls(run: WorkflowRun, name: str, calls: Any) -> list[Call]:
 
 def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
     """Store the children, their batch and the step in one transaction, and return the batch's id."""
-    by_task: dict[int, list[int]] = {}  # The jobs of one task share their INSERT statements.
+    by_task: dict[tuple[Any, ...], list[int]] = {}  # Jobs with the same task and options share their statements.
     for index, call in enumerate(calls):
-        by_task.setdefault(id(call.task), []).append(index)
+        options = (getattr(call.task, option, None) for option in USING_OPTIONS)
+        by_task.setdefault((call.path, *options), []).append(index)
     ids = [0] * len(calls)
     # Above READ COMMITTED, a heartbeat during this transaction would make the last lock fail.
     with finish.read_committed():

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import itertools
 import uuid
 from datetime import date, timedelta
 from unittest import mock
 
 import pytest
-from django.db import connection
+from django.db import OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import Batch, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
@@ -23,7 +24,8 @@ from django_pgbus.workflows import ChildFailed, WorkflowError, gathering
 from django_pgbus.workflows.calls import checked_call
 from tests import constrained
 from tests.line import COMMITTED, make_due
-from tests.sessions import execute
+from tests.running import a_worker
+from tests.sessions import execute, until
 from tests.workflows.families import (
     SCRIPT,
     adds_a_job,
@@ -86,6 +88,19 @@ def test_a_replay_ignores_its_calls():
     assert len(list(changed)) == 3
 
 
+def test_a_lost_reply_to_the_commit_does_not_duplicate_the_children():
+    enqueue = gathering._enqueue
+
+    def lose_the_reply(*args):
+        enqueue(*args)
+        raise OperationalError
+
+    with mock.patch.object(gathering, "_enqueue", lose_the_reply):
+        job = start(echoes(1))
+    make_due(int(job.id))
+    assert (finished(job), Archived.objects.count()) == ([1], 2)
+
+
 def test_waking_early_enqueues_nothing():
     job = start(echoes(1))
     lifecycle.run_now([int(job.id)])
@@ -106,11 +121,16 @@ def test_the_parent_finds_a_batch_that_finished_without_a_message():
 def test_the_number_of_statements_does_not_depend_on_the_number_of_children():
     def statements(count):
         with CaptureQueriesContext(connection) as queries:
-            start([(echo, [1]), (other, [2])] * count)
+            start([call for _ in range(count) for call in (echo, echo.using(priority=1))])
         return sum("INSERT INTO pgbus_messages" in query["sql"] for query in queries)
 
-    other = echo.using(priority=1)
     assert statements(200) == statements(1) > 0
+
+
+def test_every_option_of_using_separates_the_children():
+    assert set(inspect.signature(echo.using).parameters) <= set(gathering.USING_OPTIONS)
+    job = start([echo, echo.using(priority=5), echo])
+    assert [lifecycle.find(id).priority for id in children_of(job)] == [0, 5, 0]
 
 
 @task
@@ -122,6 +142,13 @@ async def gathers_twice():
 
 def test_async_gathers():
     assert finished(gathers_twice.enqueue()) == [["a"], ["b"]]
+
+
+def test_a_worker_with_fewer_threads_than_parents_finishes_them():
+    jobs = tree.enqueue(3), gathers_twice.enqueue()
+    with a_worker(threads=2):
+        until(lambda: state_of(*jobs) == {"succeeded"})
+    assert [finished(job) for job in jobs] == [[[[1, 1]] * 2] * 2, [["a"], ["b"]]]
 
 
 def test_a_child_can_be_a_workflow_and_a_parent_a_batch_member():
@@ -166,10 +193,10 @@ def test_invalid_calls_enqueue_nothing(calls, error):
     assert not Message.objects.exists()
 
 
-@pytest.mark.parametrize("size", [600, 498], ids=["results", "list"])
+@pytest.mark.parametrize("size", [600, 510], ids=["results", "list"])
 def test_oversized_results_can_be_collected_after_raising_the_limit(settings, size):
     before = getattr(settings, "PGBUS", {})
-    job = start(echoes(*["x" * (size + 12)] * 2))
+    job = start(echoes(*["x" * size] * 2))
     run("children")
     settings.PGBUS = {**before, "MAX_PAYLOAD_BYTES": 1024}
     run()
@@ -218,6 +245,17 @@ def test_redriving_the_children_and_the_parent_continues(parent_runs_first):
     age_everything()
     assert purge_archive() == 0
     assert finished(job) == [1, 2]
+
+
+def test_a_failure_in_a_task_group_can_be_redriven():
+    SCRIPT["broken"] = ["b"]
+    job = gathers_twice.using(max_attempts=1).enqueue()
+    run()
+    assert state_of(job) == {"dead"}
+    SCRIPT["broken"] = []
+    lifecycle.redrive(DeadLetter.objects.values_list("id", flat=True))
+    run("children")
+    assert finished(job) == [["a"], ["b"]]
 
 
 def test_a_caught_failure_replays_although_the_child_was_redriven():
