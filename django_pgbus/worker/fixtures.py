@@ -12,11 +12,13 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
+from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message, NextPosition
 from django_pgbus.streams import logs, logs_sql
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.models import Cursor, StreamLog
+from django_pgbus.tasks.chaining.links import chain_in
 
 
 def connect() -> None:
@@ -33,7 +35,16 @@ def connect() -> None:
 
 def _reserve_id(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
     if raw and isinstance(instance.pk, int):
-        advance("pgbus_task_id", instance.pk, using=using)
+        advance("pgbus_task_id", max((instance.pk, *_chain_ids(instance))), using=using)
+
+
+def _chain_ids(job: Any) -> tuple[int, ...]:
+    """Return the ids that a job's chain has reserved, including those of links that have no row yet."""
+    try:
+        chain = chain_in(payload) if isinstance(payload := getattr(job, "payload", None), str) else None
+    except InvalidPayload:
+        return ()
+    return chain.ids if chain else ()
 
 
 def _assign_position(*, instance: Any, raw: bool, **kwargs: Any) -> None:

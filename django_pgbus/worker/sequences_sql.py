@@ -1,4 +1,4 @@
-"""SQL that finds sequences that are behind their tables. It reads only the last entries of indexes."""
+"""SQL that finds sequences that are behind their tables. It reads only the last entries of indexes, and a few rows."""
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
@@ -7,6 +7,9 @@ from django_pgbus.streams.log_statement import LogStatement
 # starts with the queue and priority, so finding the highest position takes one lookup per (queue, priority) pair. Each
 # stream that this role may read yields a row with `stream` set. `HIGHEST_ENTRY` then reads that stream's highest
 # position.
+#
+# A chain reserves the ids of its later links, which only its payload holds. They are allocated together with the first
+# link's id, so only the newest jobs can have reserved an id above those in the tables.
 HIGHEST = Statement(
     sql="""
     WITH used (sequence, highest, stream) AS (
@@ -17,7 +20,18 @@ HIGHEST = Statement(
                    (SELECT max(id) FROM pgbus_blocked_executions),
                    (SELECT max(id) FROM pgbus_archive),
                    (SELECT max(id) FROM pgbus_dead_letters),
-                   (SELECT max(id) FROM pgbus_batches)
+                   (SELECT max(id) FROM pgbus_batches),
+                   (
+                       SELECT max(substring(
+                           payload::text, '^[{](?:"options":[^}]*[}],)?"chain":[{]"ids":[[](?:[0-9]+,)*([0-9]{1,18})[]]'
+                       )::bigint)
+                       FROM (
+                           (SELECT payload FROM pgbus_messages ORDER BY id DESC LIMIT 10)
+                           UNION ALL (SELECT payload FROM pgbus_delayed ORDER BY id DESC LIMIT 10)
+                           UNION ALL (SELECT payload FROM pgbus_blocked_executions ORDER BY id DESC LIMIT 10)
+                           UNION ALL (SELECT payload FROM pgbus_dead_letters ORDER BY id DESC LIMIT 10)
+                       ) AS newest
+                   )
                ),
                NULL::bigint
         UNION ALL

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
 from django.apps import apps
 from django.core.management import call_command
@@ -15,9 +17,11 @@ from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS
+from django_pgbus.workflows import chain, get_chain
 from tests.line import claim, put, succeed
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, payloads  # noqa: F401
+from tests.workflows.chained import add
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
 
@@ -119,6 +123,21 @@ def empty_database():
         cursor.execute("; ".join(f"DELETE FROM {table}" for table in tables))
     logs.drop_orphaned_tables()
     execute("SELECT setval('pgbus_task_id', 1, false)")
+
+
+@pytest.mark.parametrize("first", [add, add.using(max_attempts=2, run_after=timedelta(hours=1))])
+@pytest.mark.parametrize("copy", ["rows", "loaddata"])
+def test_ids_that_a_chain_has_reserved_are_not_issued_again(first, copy, fixture_file):
+    result = chain(first, add, add).enqueue(0)
+    if copy == "loaddata":
+        call_command("dumpdata", "pgbus", output=fixture_file, verbosity=0)
+        empty_database()
+        call_command("loaddata", fixture_file, verbosity=0)
+    else:
+        execute("SELECT setval('pgbus_task_id', 1, false)")
+        sweep()
+    assert put()[0] > int(result.job_ids[-1])
+    assert get_chain(result.id).job_ids == result.job_ids
 
 
 def test_jobs_enqueued_after_loaddata_get_new_ids(fixture_file):
