@@ -20,9 +20,9 @@ from typing import Any
 
 from django_pgbus import Batch, InvalidPayload, JobNotUnique, enqueue_many
 from shop import rows
+from shop.jobs import TITLE
 from shop.tasks import import_order, mail_broken_rows, mail_report
 
-TITLE = "Import of "
 _NOT_STORABLE = re.compile("[\x00\ud800-\udfff]")
 
 Line = tuple[int, dict[str, Any]]

@@ -9,21 +9,23 @@ from django_pgbus.models import Batch, BlockedExecution, DeadLetter, Delayed, Me
 SHOP = "shop."
 PATH = f"{SHOP}tasks."
 HANDLERS = f"{SHOP}handlers."
+TITLE = "Import of "  # The description of an import's batch starts with this.
 
 # The steps (jobs, event handlers and stream consumers) that each task can trigger when it succeeds.
 NEXT = {
     "tasks.import_order": ("tasks.write_order",),
     "tasks.write_order": (
-        "tasks.charge_customer",
+        "tasks.fulfil_order",
         "handlers.take_from_stock",
         "handlers.count_sales",
         "handlers.welcome",
         "handlers.audit",
         "streams.keep_totals",  # Not a job, but the demo also waits for the ledger entry to be consumed.
     ),
-    "tasks.charge_customer": ("tasks.call_gateway",),
-    "tasks.call_gateway": ("tasks.send_receipt", "handlers.audit"),
+    "tasks.fulfil_order": ("handlers.audit",),
 }
+# The child jobs of `fulfil_order`. Their parent is unfinished while they run, so they are not counted separately.
+CHILDREN = (f"{PATH}charge_customer", f"{PATH}call_gateway")
 
 
 def steps(job: str) -> int:
@@ -47,11 +49,13 @@ def remaining_steps() -> int:
     """
     Return the number of steps that remain for all unfinished jobs, or 0 when everything is done.
 
-    An unfinished batch counts as one step, for its report. Batches are counted before jobs, so that the report is not
+    An unfinished import counts as one step, for its report. Batches are counted before jobs, so that the report is not
     missed if a batch finishes between the two queries.
     """
-    reports = Batch.objects.filter(finished_at=None).count()
-    return reports + sum(number * steps(job) for job, number in open_jobs().items())
+    reports = Batch.objects.filter(finished_at=None, description__startswith=TITLE).count()
+    unfinished = open_jobs()
+    remaining = sum(number * steps(job) for job, number in unfinished.items() if job not in CHILDREN)
+    return reports + (remaining or sum(unfinished.values()))  # A child can outlast a parent that failed.
 
 
 def last_error(letter: DeadLetter) -> str:

@@ -1,13 +1,14 @@
 """
-The shop's tasks, one for each step of processing an order.
+The shop's tasks, which take an order from a row in a file to its receipt.
 
-    import_order -> write_order -> charge_customer -> call_gateway -> send_receipt
+    import_order -> write_order -> fulfil_order
 
-The first three are `transactional`: their writes, the next job and their own completion commit together, so each takes
-effect exactly once. The gateway and the mail server are outside the database, so those steps use the order number as an
-idempotency key. The transaction that records a payment also enqueues its receipt.
+The first two are `transactional`: their writes, the next job and their own completion commit together, so each takes
+effect exactly once. `fulfil_order` is a workflow: after a crash or a retry, it continues after its last finished step.
+The gateway and the mail server are outside the database, so calls to them use the order number as an idempotency key.
 
-The same transactions publish events (`events.py`) and append to the ledger stream (`streams.py`).
+The transactions that save an order or a payment also publish an event (`events.py`). Each saved order is appended to
+the ledger stream (`streams.py`).
 
 The rows of a file form a batch (`importing.py`). When all its `import_order` jobs have ended, pgbus enqueues
 `mail_report`, and also `mail_broken_rows` if any of them failed.
@@ -17,9 +18,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from django.db import transaction
-
-from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
 from shop import events, orders, payments, receipts, reports, rows, runs, streams
 from shop.models import Order
 
@@ -52,51 +51,53 @@ def import_order(row: dict[str, Any], line: int | None = None) -> dict[str, Any]
 
 @task(queue_name="orders", transactional=True, backoff=backoff_unless_invalid)
 def write_order(row: dict[str, Any]) -> dict[str, Any]:
-    """Save the order. If it is new, publish an event, enqueue the next step and append it to the ledger."""
+    """Save the order. If it is new, publish an event, enqueue its workflow and append it to the ledger."""
     order = rows.from_json(row)
     written = orders.write(order)
     if written:
         events.order_created(order, nth_of_customer=written)
-    if written and order.amount:
-        charge_customer.enqueue(order.order_id, order.customer_id)
-    elif written:
-        send_receipt.enqueue(order.order_id)
-    if written:
+        fulfil_order.enqueue(order.order_id)
         streams.append_order(order)  # Append last: consumers cannot pass this entry until the transaction ends.
     return {"order": order.order_id, "written": written > 0}
+
+
+@task(queue_name="workflows", backoff=short_backoff)
+def fulfil_order(order_id: int) -> dict[str, Any]:
+    """Charge an order, record the payment and mail the receipt."""
+    # Code outside a step runs again whenever the job continues. That is safe here, because orders never change.
+    order = Order.objects.select_related("customer").get(pk=order_id)
+    if order.amount:
+        # These two are child jobs instead of steps, because each has its own limits and retries.
+        calls = [(charge_customer, [order_id, order.customer_id]), (call_gateway, [order_id])]
+        _, reference = workflows.gather("charge", calls)
+        workflows.step("record-payment", lambda: record_payment(order, reference), atomic=True)
+    mailed = workflows.step("send-receipt", lambda: receipts.send(order))
+    return {"order": order_id, "mailed": mailed}
+
+
+def record_payment(order: Order, reference: str) -> None:
+    """Save the payment and publish `orders.paid`, unless the order is already paid."""
+    if payments.record(order, reference):
+        events.order_paid(order, reference)
 
 
 @limits_concurrency(to=1, key=lambda order_id, customer_id: f"customer-{customer_id}")
 @task(queue_name="payments", transactional=True)
 def charge_customer(order_id: int, customer_id: int) -> dict[str, Any]:
-    """Add the order to the customer's account and enqueue `call_gateway`."""
+    """Add the order to the customer's account."""
     with runs.record_run("charge_customer", f"customer-{customer_id}"):
         charged = payments.charge(Order.objects.get(pk=order_id))
-        call_gateway.enqueue(order_id)
     return {"order": order_id, "charged": str(charged)}
 
 
 @limits_rate(to=GATEWAY_CALLS_PER_SECOND, per=1, burst=GATEWAY_BURST)
 @limits_concurrency(to=MAX_GATEWAY_CALLS, key=lambda order_id: "gateway")
 @task(queue_name="gateway", max_attempts=10, backoff=short_backoff)
-def call_gateway(order_id: int) -> dict[str, Any]:
-    """Charge the order at the gateway, record the payment and enqueue the receipt."""
+def call_gateway(order_id: int) -> str:
+    """Charge the order at the gateway and return the gateway's reference."""
     order = Order.objects.get(pk=order_id)
     with runs.record_run("call_gateway", "gateway", payments.GatewayError):
-        reference = payments.request_charge(order)
-    with transaction.atomic():
-        recorded = payments.record(order, reference)
-        if recorded:
-            events.order_paid(order, reference)
-            send_receipt.enqueue(order_id)
-    return {"order": order_id, "reference": reference, "recorded": recorded}
-
-
-@task(queue_name="mail", backoff=short_backoff)
-def send_receipt(order_id: int) -> dict[str, Any]:
-    """Mail the receipt of an order."""
-    order = Order.objects.select_related("customer").get(pk=order_id)
-    return {"order": order_id, "mailed": receipts.send(order)}
+        return payments.request_charge(order)
 
 
 @task(queue_name="mail", priority=10, backoff=short_backoff)

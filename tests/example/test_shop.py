@@ -60,17 +60,17 @@ from shop.models import (
     Welcome,
 )
 
-from django_pgbus import Batch, Event, TaskSuperseded, publish
+from django_pgbus import Batch, Event, TaskSuperseded, publish, workflows
 from django_pgbus.events.handlers import handlers as declared
 from django_pgbus.idempotency import claims
 from django_pgbus.models import (
     Archived,
     BatchCount,
-    BlockedExecution,
     DeadLetter,
     EventCount,
     Message,
     ProcessedEvent,
+    StoredStep,
     UniquenessKey,
 )
 from django_pgbus.models import Batch as BatchRow
@@ -83,6 +83,7 @@ from django_pgbus.testing import (
     deliver_published,
     published,
     run_enqueued,
+    run_workflow,
 )
 
 pytestmark = pytest.mark.extended
@@ -108,10 +109,6 @@ def enqueued(name: str) -> list[Message]:
 def enqueued_copies() -> list[str]:
     copies = Message.objects.filter(task__startswith=jobs.HANDLERS).order_by("task")
     return [each.task.removeprefix(jobs.HANDLERS) for each in copies]
-
-
-def parked() -> list[str]:
-    return list(BlockedExecution.objects.order_by("id").values_list("task", flat=True))
 
 
 def row(**changes: str) -> rows.OrderRow:
@@ -330,6 +327,7 @@ class Orders(TestCase):
         assert list(Customer.objects.values_list("pk", "orders_placed")) == [(3, 1)]
 
 
+@override_settings(MAILERS={"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}})  # Django 6.1
 class Steps(TestCase):
     def test_import_order_hands_a_good_row_on(self) -> None:
         tasks.import_order.call(GOOD, line=2)
@@ -344,24 +342,44 @@ class Steps(TestCase):
     def test_write_order_charges_a_new_order_once(self) -> None:
         assert tasks.write_order.call(row().as_json()) == {"order": 17, "written": True}
         assert tasks.write_order.call(row().as_json()) == {"order": 17, "written": False}
-        assert parked() == ["shop.tasks.charge_customer"]
-        assert not enqueued("send_receipt")
+        assert len(enqueued("fulfil_order")) == 1
 
     def test_an_order_free_of_charge_goes_straight_to_its_receipt(self) -> None:
-        tasks.write_order.call(row(amount="0.00").as_json())
-        assert not parked()
-        assert len(enqueued("send_receipt")) == 1
+        orders.write(row(amount="0.00"))
+        result = run_workflow(tasks.fulfil_order.enqueue(17))
+        assert [step.name for step in workflows.get_steps(result)] == ["send-receipt"]
+        assert (Receipt.objects.count(), Payment.objects.count()) == (1, 0)
 
     def test_a_payment_is_recorded_once_however_often_it_is_asked_for(self) -> None:
+        declare_subscriptions()
         orders.write(row())
         with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
-            first, second = tasks.call_gateway.call(17), tasks.call_gateway.call(17)
-        assert (first["recorded"], second["recorded"]) == (True, False)
+            first, second = (run_workflow(tasks.fulfil_order.enqueue(17)) for _ in range(2))
+        assert (first.return_value["mailed"], second.return_value["mailed"]) == (True, False)
         assert gateway.charged == {17: 2973}
         assert gateway.asked == {17: 2}
         assert Payment.objects.get().amount == Decimal("29.73")
-        assert len(enqueued("send_receipt")) == 1
+        assert_published(events.PAID, count=1)
         assert Run.objects.filter(task="call_gateway").count() == 2
+
+    def test_a_retry_of_the_receipt_does_not_charge_again(self) -> None:
+        orders.write(row())
+        with (
+            mock.patch("shop.payments.request_charge", return_value="charge-17") as request_charge,
+            mock.patch("shop.receipts.send", side_effect=[ConnectionError, True]),
+        ):
+            result = run_workflow(tasks.fulfil_order.enqueue(17), raise_failures=False)
+        assert (result.return_value["mailed"], len(result.errors), request_charge.call_count) == (True, 1, 1)
+        assert Customer.objects.get().charged == Decimal("29.73")
+        assert [step.name for step in workflows.get_steps(result)] == ["charge", "record-payment", "send-receipt"]
+
+    def test_a_waiting_workflow_and_its_children_count_once_towards_progress(self) -> None:
+        orders.write(row())
+        tasks.fulfil_order.enqueue(17)
+        before = jobs.remaining_steps()
+        run_enqueued("workflows")
+        assert set(jobs.open_jobs()) == {"shop.tasks.fulfil_order", *jobs.CHILDREN}
+        assert jobs.remaining_steps() == before
 
     def test_a_gateway_that_fails_is_noted_too_and_anything_else_is_not(self) -> None:
         orders.write(row())
@@ -375,7 +393,6 @@ class Steps(TestCase):
             orders.write(row(order_id=number))
             tasks.charge_customer.call(int(number), 3)
         assert Customer.objects.get().charged == Decimal("59.46")
-        assert parked() == ["shop.tasks.call_gateway"] * 2
         assert set(Run.objects.values_list("task", "key")) == {("charge_customer", "customer-3")}
 
     def test_jobs_are_limited_by_customer_and_gateway(self) -> None:
@@ -383,11 +400,10 @@ class Steps(TestCase):
         assert (charge.to, charge.key(17, 3), charge.key(18, 3)) == (1, "customer-3", "customer-3")
         assert (call.to, call.key(17), call.key(18)) == (4, "gateway", "gateway")
 
-    @override_settings(MAILERS={"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}})  # Django 6.1
     def test_a_receipt_is_mailed_once(self) -> None:
         orders.write(row())
-        assert tasks.send_receipt.call(17)["mailed"]
-        assert not tasks.send_receipt.call(17)["mailed"]
+        assert receipts.send(Order.objects.get())
+        assert not receipts.send(Order.objects.get())
         assert Receipt.objects.get().sent_to == "customer-3@example.com"
         (letter,) = mail.outbox
         assert letter.message()["Message-ID"] == "<order-17@shop.example.com>"
@@ -434,11 +450,12 @@ class Telling(TestCase):
             transaction.set_rollback(True)
         assert_not_published("orders.#")
 
+    @override_settings(MAILERS={"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}})  # Django 6.1
     def test_a_payment_is_told_once_when_it_is_recorded(self) -> None:
         orders.write(row())
         with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
             for _ in range(2):
-                tasks.call_gateway.call(17)
+                run_workflow(tasks.fulfil_order.enqueue(17))
         paid = {"order_id": 17, "amount": "29.73", "reference": "charge-17"}
         assert_published(events.PAID, paid, count=1)
         assert enqueued_copies() == ["audit"]
@@ -919,17 +936,16 @@ class ClosingTable(TestCase):
         assert "daily totals of totals" not in problems
 
     def test_a_job_that_still_waits_is_seen(self) -> None:
-        tasks.send_receipt.enqueue(17)
+        tasks.fulfil_order.enqueue(17)
         assert "jobs still waiting: 1" in self.problems()
         tasks.call_gateway.enqueue(17)  # parked
-        assert jobs.open_jobs() == {"shop.tasks.send_receipt": 1, "shop.tasks.call_gateway": 1}
-        assert jobs.remaining_steps() == 4
+        assert jobs.open_jobs() == {"shop.tasks.fulfil_order": 1, "shop.tasks.call_gateway": 1}
+        assert jobs.remaining_steps() == 2
 
     def test_each_step_knows_what_comes_after_it(self) -> None:
-        steps = [jobs.steps(f"{jobs.PATH}{name}") for name in ("import_order", "write_order", "charge_customer")]
-        assert steps == [11, 10, 4]
-        assert jobs.steps(f"{jobs.PATH}call_gateway") == 3
-        assert jobs.steps(f"{jobs.HANDLERS}audit") == jobs.steps(f"{jobs.PATH}send_receipt") == 1
+        steps = [jobs.steps(f"{jobs.PATH}{name}") for name in ("import_order", "write_order", "fulfil_order")]
+        assert steps == [9, 8, 2]
+        assert jobs.steps(f"{jobs.HANDLERS}audit") == jobs.steps(f"{jobs.PATH}call_gateway") == 1
 
 
 class Files(SimpleTestCase):
@@ -980,7 +996,8 @@ class Demonstration(TestCase):
         deliver_published(["stock", "analytics"])
         repeats.publish_again()
         tasks.import_order.enqueue(GOOD)
-        tasks.call_gateway.enqueue(17)
+        tasks.fulfil_order.enqueue(17)
+        run_enqueued("workflows")
         streams.append_order(row())
         consume_stream(streams.ledger)
         with order_file(HEADER + "1,3,1997-01-18,2,29.73\n") as path:
@@ -988,7 +1005,7 @@ class Demonstration(TestCase):
         with tempfile.TemporaryDirectory() as folder, override_settings(SHOP_MAIL_FOLDER=folder):
             empty_shop()
         assert jobs.open_jobs() == {}
-        for model in (Message, Archived, ProcessedEvent, EventCount, UniquenessKey, BatchRow, BatchCount):
+        for model in (Message, Archived, ProcessedEvent, EventCount, UniquenessKey, BatchRow, BatchCount, StoredStep):
             assert not model.objects.exists()
         for model in (Order, Customer, StockMovement, SalesDay, DayTotal):
             assert not model.objects.exists()

@@ -9,7 +9,7 @@ from pathlib import Path
 from django.conf import settings
 from django.contrib.auth import get_user_model
 from django.db import transaction
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
 from django_pgbus.conf import get_settings
@@ -25,13 +25,14 @@ from django_pgbus.models import (
     ProcessedEvent,
     Semaphore,
     Slot,
+    StoredStep,
     StreamLog,
     UniquenessKey,
     Worker,
+    WorkflowWait,
 )
 from django_pgbus.streams import logs
-from shop.importing import TITLE
-from shop.jobs import HANDLERS, SHOP
+from shop.jobs import HANDLERS, SHOP, TITLE
 from shop.models import (
     AuditEntry,
     Customer,
@@ -54,13 +55,14 @@ TOPICS = "orders."
 
 def empty_shop() -> None:
     """
-    Delete all of the shop's data: its rows, jobs, event deliveries, batches, ledger and emails.
+    Delete all of the shop's data: its rows, jobs, workflow steps, event deliveries, batches, ledger and emails.
 
     Concurrency slots and uniqueness keys are deleted too. No worker may be running.
     """
     with transaction.atomic():
         for shop_model in SHOP_MODELS:
             shop_model.objects.all().delete()
+        _delete_workflows()
         for job_model in (Message, Delayed, BlockedExecution):
             jobs = job_model.objects.filter(task__startswith=SHOP)
             for held in (Slot, UniquenessKey):
@@ -70,14 +72,27 @@ def empty_shop() -> None:
             ended_model.objects.filter(task__startswith=SHOP).delete()
         ProcessedEvent.objects.filter(handler__startswith=HANDLERS).delete()
         EventCount.objects.filter(Q(name__startswith=HANDLERS) | Q(name__startswith=TOPICS)).delete()
-        batches = Batch.objects.filter(description__startswith=TITLE)
-        BatchCount.objects.filter(batch_id__in=batches.values("id")).delete()
-        batches.delete()
+        _delete_batches(Batch.objects.filter(description__startswith=TITLE))
         Semaphore.objects.exclude(key__in=Slot.objects.values("key")).delete()
         StreamLog.objects.filter(name=ledger.name).delete()  # Also deletes the stream's consumer groups.
         logs.drop_orphaned_tables()  # Drops the deleted stream's entries.
         ledger.ensure()
     shutil.rmtree(Path(settings.SHOP_MAIL_FOLDER), ignore_errors=True)
+
+
+def _delete_workflows() -> None:
+    """Delete the steps and waits of the shop's jobs, and the batches of their children."""
+    for job_model in (Message, Delayed, BlockedExecution, Archived, DeadLetter):
+        ids = job_model.objects.filter(task__startswith=SHOP).values("id")
+        steps = StoredStep.objects.filter(job_id__in=ids)
+        _delete_batches(Batch.objects.filter(id__in=steps.values("batch_id")))
+        steps.delete()
+        WorkflowWait.objects.filter(job_id__in=ids).delete()
+
+
+def _delete_batches(batches: QuerySet[Batch]) -> None:
+    BatchCount.objects.filter(batch_id__in=batches.values("id")).delete()
+    batches.delete()
 
 
 def active_workers() -> list[Worker]:
