@@ -206,6 +206,7 @@ def _copies(copies: Sequence[Copy], situation: SystemSnapshot) -> list[EventCopy
 class _Row:
     """Adapts an event job to the attributes that `describe_status()` reads from a job."""
 
+    id: int
     state: str
     queue: str
     suspect: bool
@@ -220,6 +221,7 @@ class _Row:
 def _copy(copy: Copy, situation: SystemSnapshot) -> EventCopy:
     """Convert the job that delivers an event to one handler to its MCP response."""
     row = _Row(
+        id=copy.id,
         state=copy.state,
         queue=copy.queue,
         suspect=copy.suspect,
