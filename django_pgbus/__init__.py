@@ -10,7 +10,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from django_pgbus import workflows
     from django_pgbus.concurrency.policy import Limit
     from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.events.event import Event
@@ -150,7 +149,6 @@ __all__ = [
     "task",
     "unschedule",
     "wait_for_result",
-    "workflows",
 ]
 
 _MODULE_BY_NAME = {
@@ -230,8 +228,6 @@ _MODULE_BY_NAME = {
 
 
 def __getattr__(name: str) -> Any:
-    if name == "workflows":
-        return import_module(f"{__name__}.workflows")
     if name not in _MODULE_BY_NAME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     value = getattr(import_module(f"{__name__}.{_MODULE_BY_NAME[name]}"), name)
