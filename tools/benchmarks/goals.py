@@ -1,4 +1,4 @@
-"""The goals P1 to P11 in words, in their order, and whether they are reached."""
+"""The goals P1 to P12 in words, in their order, and whether they are reached."""
 
 from __future__ import annotations
 
@@ -131,6 +131,18 @@ GOALS: Final = {
             # The margin is for one lookup more or fewer within the measured time.
             "P11.idle_statements": Part(1.1, "lookups while none is due, relative to one schedule", at_most=True),
             "P11.idle_buffers": Part(5, "buffers per lookup: one descent of the index and one row", "", at_most=True),
+        },
+    ),
+    "P12": Wanted(
+        "Workflows and one worker process",
+        "workflows",
+        {
+            "P12.short": Part(2.0, "steps a second in workflows of 10 steps, relative to DBOS"),
+            "P12.atomic": Part(2.0, "the same with atomic steps"),
+            "P12.long": Part(2.0, "the same in one workflow of 1,000 steps"),
+            # The margin is for a sweep more or fewer within the measured time.
+            "P12.idle_statements": Part(1.1, "with 100,000 suspended workflows, relative to none", at_most=True),
+            "P12.replay": Part(1, "statements to replay 1,000 finished steps", "", at_most=True),
         },
     ),
 }

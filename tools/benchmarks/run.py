@@ -5,7 +5,7 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 BENCH is everyday, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
-batch, events, storm, budget or all.
+workflows, batch, events, storm, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.
@@ -37,11 +37,12 @@ from tools.benchmarks.server import Server
 
 BENCHES: Final = tuple(estimate.TAKES)
 BUSY: Final = 1.0
+OWN_PEERS: Final = ("everyday", "workflows")  # These ignore --peers, and have three runs by default.
 
 
 def main(arguments: list[str] | None = None) -> int:
     asked = parser().parse_args(arguments)
-    asked.runs = asked.runs or (3 if asked.bench == "everyday" else 5)
+    asked.runs = asked.runs or (3 if asked.bench in OWN_PEERS else 5)
     peers = systems.names(asked.peers)
     place = Path(asked.json) if asked.json not in (None, "-") else None
     whole = asked.bench == "all"
@@ -50,7 +51,7 @@ def main(arguments: list[str] | None = None) -> int:
     if asked.resume:
         chosen = tuple(name for name in chosen if name not in record.parts or name in record.failed)
     here = [name for name in peers if systems.peer(name)]
-    if (missing := [name for name in peers if name not in here]) and asked.bench != "everyday":
+    if (missing := [name for name in peers if name not in here]) and asked.bench not in OWN_PEERS:
         print(f"Not beside us, for want of a venv in BENCH_PEERS or of Redis: {', '.join(missing)}.", file=sys.stderr)
     if (load := machine.load()) >= BUSY:
         print(f"The load is {load} before anything has begun: do not quote these figures.", file=sys.stderr)
@@ -116,7 +117,7 @@ def parser() -> argparse.ArgumentParser:
     )
     made.add_argument("--only", metavar="NAMES", help="with `all`: run only these and keep the other saved results")
     made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
-    made.add_argument("--runs", type=int, help="number of runs (default 5, or 3 for everyday); the median is reported")
+    made.add_argument("--runs", type=int, help="number of runs (default 5; 3 for everyday and workflows)")
     made.add_argument(
         "--jobs", type=int, help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules)"
     )

@@ -7,7 +7,7 @@ set -u
 folder=$(realpath -m "${1:?usage: setup_venvs.sh FOLDER [NAME ...]}")
 shift
 root=$(realpath "$(dirname "$0")/../..")
-wanted=${*:-pgbus sql pgqueuer procrastinate oban chancy djtasksdb celery everyday}
+wanted=${*:-pgbus sql pgqueuer procrastinate oban chancy djtasksdb celery dbos everyday}
 python=${PYTHON:-python3}
 mkdir -p "$folder/logs"
 failed=0
@@ -34,5 +34,6 @@ make oban oban uvloop 'psycopg[binary,pool]'
 make chancy 'chancy[cli]' 'psycopg[binary,pool]'
 make djtasksdb django-tasks-db 'django>=6.0' 'psycopg[binary]'
 make celery 'celery[redis]'
+make dbos dbos 'psycopg[binary]'
 make everyday 'django>=6.1' 'psycopg[binary,pool]' django-ox dj-queue django-tasks-db procrastinate 'celery[redis]'
 exit $failed

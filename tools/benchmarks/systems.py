@@ -156,6 +156,7 @@ PEERS: Final = {
     ),
     "celery": Peer("LLEN celery; HLEN unacked", 1, 0.1, in_redis=True),
 }
+DBOS: Final = Peer(pending="", concurrency=20)  # threads; the size of its default connection pool
 ALIASES: Final = {"django-tasks-db": "djtasksdb"}
 YARDSTICK: Final = "refskip"
 
@@ -168,9 +169,17 @@ def names(asked: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*wanted, YARDSTICK]))
 
 
+def dbos() -> System | None:
+    """Return DBOS, which only `workflows` measures, or None if it has no virtual environment here."""
+    return _installed("dbos", DBOS)
+
+
 def peer(name: str) -> System | None:
     """Return a peer, or None where it has no virtual environment here, or no Redis."""
-    how = PEERS[name]
+    return _installed(name, PEERS[name])
+
+
+def _installed(name: str, how: Peer) -> System | None:
     folder = os.environ.get("BENCH_PEERS")
     python = Path(folder or "") / (how.venv or name) / "bin" / "python"
     if not folder or not python.exists() or (how.in_redis and shutil.which("redis-server") is None):
