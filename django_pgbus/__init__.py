@@ -10,6 +10,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from django_pgbus import workflows
     from django_pgbus.concurrency.policy import Limit
     from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.events.event import Event
@@ -228,6 +229,8 @@ _MODULE_BY_NAME = {
 
 
 def __getattr__(name: str) -> Any:
+    if name == "workflows":  # A module, so it is not in `__all__`, which lists functions and classes.
+        return import_module(f"{__name__}.workflows")
     if name not in _MODULE_BY_NAME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     value = getattr(import_module(f"{__name__}.{_MODULE_BY_NAME[name]}"), name)
@@ -236,4 +239,4 @@ def __getattr__(name: str) -> Any:
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    return sorted({*globals(), *__all__, "workflows"})

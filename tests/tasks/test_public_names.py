@@ -22,6 +22,11 @@ def test_every_public_name_is_there(name):
     assert name in dir(django_pgbus)
 
 
+def test_the_workflows_module_is_an_attribute_before_it_is_imported():
+    code = "import django_pgbus; print('workflows' in dir(django_pgbus), django_pgbus.workflows.__name__)"
+    assert run(code) == "True django_pgbus.workflows"
+
+
 def test_other_names_are_not():
     with pytest.raises(AttributeError, match="has no attribute 'ensures'"):
         _ = django_pgbus.ensures
