@@ -128,17 +128,17 @@ def encode_result(value: Any) -> str:
     return encode_typed(value, "result", "The return value takes", RESULT_SEPARATOR)
 
 
-def encode_typed(value: Any, name: str, takes: str, separator: str) -> str:
+def encode_typed(value: Any, name: str, takes: str, separator: str, root: str | None = None) -> str:
     """
     Like `encode_value`, but also accept values that JSON has no type for, such as UUIDs and dates.
 
-    If there are any, append `separator` and a JSON list of their paths and types.
+    If there are any, append `separator` and a JSON list of their paths and types, which start with `root` or `name`.
     """
     if fast := _fast(value):
         raw = fast[0]
     else:
         types: list[Any] = []
-        raw, _ = _round_trip(to_json_types(value, name, types))
+        raw, _ = _round_trip(to_json_types(value, name, types, root))
         if types:
             raw += separator.encode() + _round_trip(_bounded(types, takes, name))[0]
     if len(raw) > get_settings().MAX_PAYLOAD_BYTES:

@@ -201,12 +201,7 @@ class WorkflowRun:
 
     def encode(self, name: str, value: Any) -> str:
         """Return a step's value as it is stored. Raises InvalidPayload if it cannot be stored or exceeds a limit."""
-        text = payload.encode_typed(value, "result", "The value takes", payload.RESULT_SEPARATOR)
-        if not text.isascii() and (missing := first_missing(text)):
-            raise InvalidPayload(
-                f"The value contains U+{ord(missing):04X}, which the database's encoding {server_encoding()} lacks.",
-                path="value",
-            )
+        text = encode_value(value, "result")
         limit = TOTAL_PAYLOADS * get_settings().MAX_PAYLOAD_BYTES
         if (total := self._bytes + _size(text)) > limit:
             raise InvalidPayload(
@@ -272,6 +267,18 @@ async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     except Suspension:
         await current_run(function.__name__).finish_running_steps()
         raise
+
+
+def encode_value(value: Any, path: str) -> str:
+    """Return the stored form of a step's or a message's value. Raises InvalidPayload, which calls the value `path`."""
+    # decode_result() restores typed values only if their stored paths start with "result".
+    text = payload.encode_typed(value, path, "The value takes", payload.RESULT_SEPARATOR, root="result")
+    if not text.isascii() and (missing := first_missing(text)):
+        raise InvalidPayload(
+            f"The value contains U+{ord(missing):04X}, which the database's encoding {server_encoding()} lacks.",
+            path=path,
+        )
+    return text
 
 
 def decode(step: Checkpoint) -> Any:

@@ -9,12 +9,9 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.checkpoints import mailbox
 from django_pgbus.durations import as_seconds
-from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.postgres.encoding import first_missing, server_encoding
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import payload
 from django_pgbus.tasks.lifecycle import waking
-from django_pgbus.workflows.run import MAX_DELAY_SECONDS, require_name
+from django_pgbus.workflows.run import MAX_DELAY_SECONDS, encode_value, require_name
 
 
 def send(key: str, value: Any = None, *, expires: float | timedelta | datetime | None = None) -> None:
@@ -28,13 +25,7 @@ def send(key: str, value: Any = None, *, expires: float | timedelta | datetime |
     end = None if expires is None else checked_time(expires, "expires")
     if isinstance(end, float) and end <= 0:
         raise ValueError(f"expires must be positive, got {short_repr(expires)}. Use None for the default retention.")
-    text = payload.encode_typed(value, "result", "The value takes", payload.RESULT_SEPARATOR)
-    if not text.isascii() and (missing := first_missing(text)):
-        raise InvalidPayload(
-            f"The value contains U+{ord(missing):04X}, which the database's encoding {server_encoding()} lacks.",
-            path="value",
-        )
-    mailbox.post(key, text, end)
+    mailbox.post(key, encode_value(value, "value"), end)
     waking.wake_after_commit([key])
 
 

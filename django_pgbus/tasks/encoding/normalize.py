@@ -36,14 +36,15 @@ class _InvalidValue(Exception):
         self.problem, self.remedy, self.error = problem, remedy, error
 
 
-def to_json_types(value: Any, name: str, types: list[Any] | None = None) -> Any:
+def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: str | None = None) -> Any:
     """
     Return `value` as lists, dicts, strings, numbers, booleans and None. Paths start with `name`.
 
     If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
     their paths and types are appended to that list (see `restoring.py`). Otherwise they are rejected, and so are bytes.
+    The paths in that list start with `root` instead, if it is given.
     """
-    walk = _Walk(name, types)
+    walk = _Walk(root or name, types)
     try:
         return _plain(value, walk)
     except _InvalidValue as invalid:
