@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from django.db import models
 from django.db.models import F, Q
+from django.db.models.functions import Collate, Length
+from django.db.models.lookups import GreaterThan
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.queues.models import ClockTimestamp, Work, members_index
@@ -98,6 +100,15 @@ class BlockedExecution(Work):
                 F("id"),
                 name="pgbus_blocked_line",
                 condition=Q(waits_for__isnull=False),
+            ),
+            # Lets the promotion sweep find the keys of due jobs without reading the jobs that are scheduled for later.
+            # Only the sweep's statements repeat the condition on the length, so no other statement can use this index.
+            # They sort by its collation, so that the planner does not give them the index above.
+            models.Index(
+                F("waits_for"),
+                Collate("key", "C"),
+                name="pgbus_blocked_awaited",
+                condition=Q(due_at__isnull=True) & Q(GreaterThan(Length("key"), 0)),
             ),
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),

@@ -162,5 +162,5 @@ def discard(ids: Sequence[int]) -> tuple[dict[int, int | None], list[int]]:
 
 
 def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:
-    """Return up to `limit` concurrency or uniqueness keys that jobs are waiting for, sorted, starting after `after`."""
+    """Return up to `limit` keys that due jobs are waiting for, in byte order, starting after `after`."""
     return [key for (key,) in sql.AWAITED_KEYS.tuples(waits_for=waits_for, after=after, limit=limit)]

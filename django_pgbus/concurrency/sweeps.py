@@ -22,13 +22,14 @@ def delete_unused_semaphores(after: str) -> tuple[str, int, list[str]]:
 
     Locks: semaphores (SKIP LOCKED).
     """
-    keys = [key for (key,) in sql.UNUSED.tuples(after=after, limit=MAX_ROWS)]
+    scanned = sql.UNUSED.rows(after=after, limit=MAX_ROWS)
+    keys = [row.key for row in scanned if not row.awaited]
     count, locked = 0, []
     if keys:
         with transaction.atomic(using=database()):
             locked = [key for key, _ in sql.LOCK_FREE.tuples(keys=keys)]
             count = sql.DELETE_UNUSED.count(keys=locked) if locked else 0
-    return keys[-1] if len(keys) == MAX_ROWS else "", count, locked
+    return scanned[-1].key if len(scanned) == MAX_ROWS else "", count, locked
 
 
 def reap_slots(after: int) -> tuple[int, set[str]]:

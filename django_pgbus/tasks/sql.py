@@ -192,12 +192,34 @@ FREE_BATCH_KEYS = Statement(
     locks=("uniqueness_keys",),
 )
 
-# Checks cheaply whether there are any delayed jobs, jobs waiting for a concurrency slot or uniqueness key (`parked`), or
+# Checks cheaply whether there are any delayed jobs, parked jobs that are due (`parked`), or
 # concurrency slots with an expired lease (`silent`).
 ANY_WAITING = Statement(
     sql="""
+    WITH RECURSIVE scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM scheduled
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue, blocked.due_at
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > scheduled.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue, blocked.due_at
+            LIMIT 1
+        ) AS following
+    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
+        SELECT key
+        FROM pgbus_blocked_executions
+        WHERE due_at IS NULL
+          AND length(key) > 0
+        ORDER BY waits_for, key COLLATE "C"
+        LIMIT 1
+    )
     SELECT EXISTS (SELECT 1 FROM pgbus_delayed) AS delayed,
-           EXISTS (SELECT 1 FROM pgbus_blocked_executions) AS parked,
+           EXISTS (SELECT 1 FROM awaited)
+               OR EXISTS (SELECT 1 FROM scheduled WHERE due_at <= statement_timestamp()) AS parked,
            EXISTS (
                SELECT 1
                FROM pgbus_semaphore_slots AS slot

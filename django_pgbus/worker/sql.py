@@ -103,9 +103,30 @@ IN_USE = Statement(
             ORDER BY delayed.queue, delayed.due_at
             LIMIT 1
         ) AS following
+    ), scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM scheduled
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue, blocked.due_at
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > scheduled.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue, blocked.due_at
+            LIMIT 1
+        ) AS following
+    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
+        SELECT key
+        FROM pgbus_blocked_executions
+        WHERE due_at IS NULL
+          AND length(key) > 0
+        ORDER BY waits_for, key COLLATE "C"
+        LIMIT 1
     )
     SELECT EXISTS (SELECT FROM soonest WHERE due_at <= statement_timestamp())
-               OR EXISTS (SELECT FROM pgbus_blocked_executions)
+               OR EXISTS (SELECT FROM scheduled WHERE due_at <= statement_timestamp())
+               OR EXISTS (SELECT FROM awaited)
                OR EXISTS (SELECT FROM pgbus_semaphore_slots) AS waiting,
            EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,
            EXISTS (SELECT FROM pgbus_uniqueness_keys) AS keys,

@@ -51,7 +51,7 @@ WALKED = {
     "queues.FIND_LEVELS": {"pgbus_messages"},
     "queues.FIND_DELAYED_QUEUES": {"pgbus_delayed"},
     "concurrency.FIND_DUE_QUEUES": {"pgbus_blocked_executions"},
-    "tasks.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_delayed"},
+    "tasks.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_blocked_executions_1", "pgbus_delayed"},
     # by a sweep, once in a minute or in five
     "batches.PURGE_COUNTS": {"one"},
     "idempotency.PURGE_ORPHANED": {"claim_1"},

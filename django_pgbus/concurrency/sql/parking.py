@@ -34,7 +34,8 @@ FIND_PROMOTABLE = Statement(
     """
 )
 
-# List the distinct concurrency or uniqueness keys that jobs wait for, using a loose index scan.
+# List the distinct keys that due jobs wait for, using a loose index scan. The collation and the condition on the length
+# select the index `pgbus_blocked_awaited`.
 AWAITED_KEYS = Statement(
     sql="""
     WITH RECURSIVE waited AS (
@@ -42,8 +43,10 @@ AWAITED_KEYS = Statement(
             SELECT blocked.key, 1 AS nth
             FROM pgbus_blocked_executions AS blocked
             WHERE blocked.waits_for = %(waits_for)s::text
-              AND blocked.key > %(after)s::text
-            ORDER BY blocked.key
+              AND blocked.key COLLATE "C" > %(after)s::text
+              AND blocked.due_at IS NULL
+              AND length(blocked.key) > 0
+            ORDER BY blocked.key COLLATE "C"
             LIMIT 1
         )
         UNION ALL
@@ -53,15 +56,17 @@ AWAITED_KEYS = Statement(
             SELECT blocked.key
             FROM pgbus_blocked_executions AS blocked
             WHERE blocked.waits_for = %(waits_for)s::text
-              AND blocked.key > waited.key
-            ORDER BY blocked.key
+              AND blocked.key COLLATE "C" > waited.key
+              AND blocked.due_at IS NULL
+              AND length(blocked.key) > 0
+            ORDER BY blocked.key COLLATE "C"
             LIMIT 1
         ) AS following
         WHERE waited.nth < %(limit)s::int
     )
     SELECT waited.key
     FROM waited
-    ORDER BY waited.key
+    ORDER BY waited.key COLLATE "C"
     LIMIT %(limit)s::int
     """
 )

@@ -92,9 +92,18 @@ SET_CAPACITY = Statement(
     again=("semaphores",),
 )
 
+# Read a page of semaphores that have no slot, and flag those that a job is parked for. Filtering those out instead would
+# read the semaphores of all scheduled jobs in one statement.
 UNUSED = Statement(
     sql="""
-    SELECT semaphore.key
+    SELECT semaphore.key,
+           EXISTS (
+               SELECT 1
+               FROM pgbus_blocked_executions AS blocked
+               WHERE blocked.waits_for = 'semaphore'
+                 AND blocked.key = semaphore.key
+               OFFSET 0
+           ) AS awaited
     FROM pgbus_semaphores AS semaphore
     WHERE semaphore.key > %(after)s::text
       AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
