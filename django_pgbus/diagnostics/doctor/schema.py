@@ -11,6 +11,7 @@ from django.apps import apps
 from django.core import checks
 from django.db import connections, models
 from django.db.migrations.loader import MigrationLoader
+from django.db.models.functions import Collate
 
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.doctor import catalog_sql as sql
@@ -173,6 +174,8 @@ def _columns_of(model: Any, index: Any) -> tuple[str, ...]:
     names = list(index.fields)
     for expression in index.expressions:
         plain = getattr(expression, "expression", expression)  # Unwrap an OrderBy.
+        if isinstance(plain, Collate):  # PostgreSQL lists a column with a collation as a plain column.
+            (plain,) = plain.get_source_expressions()
         names.append(getattr(plain, "name", ""))  # Only an F() has a name.
     return tuple(model._meta.get_field(name).column if name else "" for name in names)
 
