@@ -10,7 +10,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from django_pgbus import workflows
+    from django_pgbus import workflows as workflows
     from django_pgbus.concurrency.policy import Limit
     from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.events.event import Event
