@@ -63,7 +63,7 @@ def gather(name: str, calls: Iterable[CallLike]) -> list[Any]:
         if checked := _checked_calls(run, name, calls):
             run.suspend(RECHECK_SECONDS, children.wake_key(retrying(lambda: _enqueue(run, name, checked))), step=name)
         step = run.write(name, value="[]")
-    elif step.state == WAITING or (step.state == FAILED and _was_uncaught(run, step)):
+    elif step.state == WAITING or (step.state == FAILED and _may_change(run, step)):
         step = _collect(run, step)
     if step.state == FAILED:
         _raise_failure(step)
@@ -171,9 +171,9 @@ def _encoded_results(run: WorkflowRun, name: str, ids: Sequence[int], *, size: i
         raise WorkflowError(f"The results of gather({name!r}) cannot be stored. {error}") from None
 
 
-def _was_uncaught(run: WorkflowRun, step: Checkpoint) -> bool:
+def _may_change(run: WorkflowRun, step: Checkpoint) -> bool:
     """
-    Return whether this step's ChildFailed ended the job, which has been redriven since.
+    Return whether the job ended at this failed step, with whichever exception, and has been redriven since.
 
     Only then may the step get a new outcome. If the workflow went on, or stored a step such as a refund before it raised
     the error again, a replay must take the same path.
@@ -182,6 +182,8 @@ def _was_uncaught(run: WorkflowRun, step: Checkpoint) -> bool:
     if any(other.started_at > step.finished_at for other in list(run.steps.values())):
         return False
     errors = json.loads(run.delivery.errors or "[]")
+    if errors and run.delivery.attempts <= 1:  # A redrive keeps the errors and resets the attempts.
+        return True
     last = errors[-1] if errors else {}
     path = path_of(ChildFailed())
     if last.get("exception") == "builtins.ExceptionGroup":  # from an asyncio.TaskGroup

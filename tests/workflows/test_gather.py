@@ -13,7 +13,7 @@ import pytest
 from django.db import OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import Batch, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
+from django_pgbus import Batch, GiveUp, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
 from django_pgbus.exceptions import ConcurrencyLimitExceeded
 from django_pgbus.models import Archived, DeadLetter, Message, WorkflowMessage
 from django_pgbus.models import Batch as BatchRow
@@ -275,6 +275,22 @@ def test_a_caught_failure_replays_although_the_child_was_redriven():
     run()
     assert seen[0]["failures"]
     assert seen == [seen[0]] * 2
+
+
+def test_a_failure_that_was_replaced_by_another_error_can_be_redriven():
+    def body():
+        try:
+            return workflows.gather("all", echoes(1))
+        except ChildFailed:
+            raise GiveUp("no labels") from None
+
+    SCRIPT["broken"] = [1]
+    job = start(body)
+    run()
+    SCRIPT["broken"] = []
+    lifecycle.redrive([*children_of(job), int(job.id)])
+    run("children")
+    assert finished(job) == [1]
 
 
 def test_a_failure_is_final_once_a_later_step_is_stored():
