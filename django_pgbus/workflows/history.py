@@ -23,9 +23,10 @@ class Step:
     A step of a workflow that has finished or is waiting. The repr omits the value, which may be sensitive.
 
     kind: "step", "sleep", "receive" or "gather".
-    value: None while the step waits, and for a gather whose children did not all succeed.
+    value: None while the step waits, and if it failed.
     finished_at: None while the workflow waits at this step.
     timed_out: whether a receive ended without a message.
+    failed: whether a step's error was stored, or a child of a gather did not succeed.
     """
 
     name: str
@@ -34,13 +35,14 @@ class Step:
     started_at: datetime
     finished_at: datetime | None
     timed_out: bool
+    failed: bool
 
 
 def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
     """
     Return a job's steps in the order in which they started, or an empty list if the job is unknown.
 
-    A call of step() is listed once its function has returned. Sensitive values are not masked.
+    A call of step() is listed once its function has returned or its error is stored. Sensitive values are not masked.
     """
     if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
         return []
@@ -53,6 +55,7 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
             started_at=_project_time(stored.started_at),
             finished_at=stored.finished_at and _project_time(stored.finished_at),
             timed_out=stored.state == store.TIMED_OUT,
+            failed=stored.state == store.FAILED,
         )
         for stored in (() if id is None else store.load(id))
     ]

@@ -46,6 +46,9 @@ SIBLING_POLL_SECONDS: Final = 0.01
 
 # The name of the step whose function is running.
 current_step: Final[ContextVar[str | None]] = ContextVar("pgbus_current_step", default=None)
+# The keys in `WorkflowRun._failures` of the steps that raised in this thread or asyncio task. A task that is created
+# later inherits them, and a concurrent one does not see them.
+_raised: Final[ContextVar[tuple[object, ...]]] = ContextVar("pgbus_raised_steps", default=())
 _creating: Final = threading.Lock()
 
 
@@ -58,6 +61,7 @@ class WorkflowRun:
         self._lock = threading.Lock()
         self._stored: dict[str, Checkpoint] | None = None
         self._begun: dict[str, tuple[str, int, float]] = {}  # name: kind, number, monotonic start time
+        self._failures: dict[object, Callable[[], object]] = {}  # Each function stores the error of one step.
         self._count = self._last_number = self._bytes = 0
         self._has_progressed = self._cancel_requested = False
 
@@ -116,7 +120,16 @@ class WorkflowRun:
                 self._count += 1
                 self._last_number += 1
             self._begun[name] = kind, self._last_number if stored is None else stored.number, time.monotonic()
+        for key in _raised.get():
+            if (store_failure := self._failures.get(key)) is not None:
+                store_failure()
+                self._failures.pop(key, None)
         return stored
+
+    def before_next_step(self, store_failure: Callable[[], object]) -> None:
+        """Call `store_failure` if the calling thread or asyncio task begins another step, before that step runs."""
+        self._failures[key := object()] = store_failure
+        _raised.set((*(earlier for earlier in _raised.get() if earlier in self._failures), key))
 
     def check(self) -> None:
         """Raise if the run is suspended, has lost its lease, was cancelled or has timed out."""

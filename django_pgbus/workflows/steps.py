@@ -15,9 +15,9 @@ from typing import Any, Final, NoReturn, TypeVar, cast, overload
 from asgiref.sync import sync_to_async
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections, transaction
 
-from django_pgbus.checkpoints.store import Checkpoint
+from django_pgbus.checkpoints.store import DONE, FAILED, Checkpoint
 from django_pgbus.conf import database
-from django_pgbus.exceptions import InvalidPayload, WorkflowError
+from django_pgbus.exceptions import InvalidPayload, Snooze, WorkflowError
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.tasks.execution.awaiting import await_uncancelled
@@ -28,6 +28,7 @@ from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.execution.suspension import Suspension
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.execution.unstorable import is_refusal
+from django_pgbus.workflows.errors import error_from_value, error_to_value
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode
 
 T = TypeVar("T")
@@ -44,6 +45,8 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T:
 
     `func` runs at least once: it runs again if it raises, or if the worker dies before the value is stored. With
     `atomic=True`, it runs in the transaction that stores the value, so its database writes happen exactly once.
+
+    If the workflow catches an exception of `func` and begins another step, the exception is stored, and replays raise it.
     """
     _require_function(func)
     if inspect.iscoroutinefunction(func):
@@ -51,9 +54,9 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T:
     run = current_run("step")
     stored = run.begin(name, "step")
     if stored is None:
-        with _inside(name):
+        with _inside(run, name):
             stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())
-    return cast("T", decode(stored))
+    return cast("T", _outcome(stored))
 
 
 @overload
@@ -74,7 +77,7 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False) 
     def start() -> Checkpoint | Awaitable[Any]:
         if (stored := run.begin(name, "step")) is not None:
             return stored
-        with _inside(name):
+        with _inside(run, name):
             if atomic:
                 return _run_atomic(run, name, func)
             value = func()
@@ -84,13 +87,13 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False) 
         with run.in_progress():
             result = await sync_to_async(start)()
             if not isinstance(result, Checkpoint):
-                with _inside(name):
+                with _inside(run, name):
                     value = await result
                 result = await _store_uncancelled(run, name, value)
     except Suspension:
         await run.finish_running_steps()
         raise
-    return decode(result)
+    return _outcome(result)
 
 
 def idempotency_key() -> str:
@@ -117,12 +120,24 @@ def _require_function(func: object) -> None:
 
 
 @contextlib.contextmanager
-def _inside(name: str) -> Iterator[None]:
+def _inside(run: WorkflowRun, name: str) -> Iterator[None]:
     token = current_step.set(name)
     try:
         yield
+    except (*INTERRUPTS, Snooze, WorkflowError):  # These concern the run, and are not the step's outcome.
+        raise
+    except Exception as error:
+        # A later step may belong to an `except` branch, which every replay must then take too.
+        run.before_next_step(partial(_store_failure, run, name, error))
+        raise
     finally:
         current_step.reset(token)
+
+
+def _outcome(stored: Checkpoint) -> Any:
+    if stored.state == FAILED:
+        raise error_from_value(decode(stored))
+    return decode(stored)
 
 
 # --- storing a value --------------------------------------------------------------------------------
@@ -132,6 +147,14 @@ def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store the value of a step whose function has returned. Outlast a brief outage, or the function would run again."""
     text = _encoded(run, name, value)
     return _with_reconnects(partial(_write, run, name, text, atomic=False))
+
+
+def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
+    try:
+        text = run.encode(name, error_to_value(error))
+    except InvalidPayload:
+        text = _encoded(run, name, error_to_value(error, with_details=False))
+    _with_reconnects(partial(_write, run, name, text, atomic=False, state=FAILED))
 
 
 async def _store_uncancelled(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
@@ -159,9 +182,9 @@ def _encoded(run: WorkflowRun, name: str, value: Any) -> str:
         _refuse(run, name, f"Encoding it raised {type(error).__name__}.", error)
 
 
-def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool) -> Checkpoint:
+def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str = DONE) -> Checkpoint:
     try:
-        return run.write(name, value=text, atomic=atomic)
+        return run.write(name, state=state, value=text, atomic=atomic)
     except DatabaseError as error:
         if not is_refusal(error):
             raise
