@@ -69,8 +69,17 @@ class SystemSnapshot:
         return replace(self, waits=step_stats.waiting_kinds(ids)) if ids else self
 
     def waits_without_timeout(self, job: Any) -> bool:
-        """Return whether the job waits for a message without a timeout, so that its due time means nothing."""
-        return self.waits.get(job.id) == "receive" and job.due_at - self.pauses.now > NEVER_DUE
+        """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""
+        kind = self.waits.get(job.id)
+        if kind is None or job.due_at is None:
+            return False
+        if kind == "gather":
+            return bool(job.due_at > self.pauses.now)
+        return kind == "receive" and job.due_at - self.pauses.now > NEVER_DUE
+
+    def due_at(self, job: Any) -> datetime | None:
+        """Return the due time to show for a job, or None if it has none or waits without a timeout."""
+        return None if self.waits_without_timeout(job) else job.due_at
 
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""

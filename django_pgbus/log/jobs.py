@@ -40,7 +40,14 @@ def _job_expired(*, delivery: Any, **kwargs: Any) -> None:
 
 @logs_signal(signals.task_snoozed)
 def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
-    logger.info("%s snoozed for %.1f s.", job_label(delivery), delay)
+    # The delay of a receive() or a gather() is only an upper limit. The step's name is omitted: it may contain a secret.
+    wait = getattr(delivery.halt, "wait", None)
+    step = delivery.workflow.known_steps.get(wait.step) if wait else None
+    if step is None or step.kind == "sleep":
+        logger.info("%s snoozed for %.1f s.", job_label(delivery), delay)
+    else:
+        awaited = "a message" if step.kind == "receive" else "its child jobs"
+        logger.info("%s is waiting for %s.", job_label(delivery), awaited)
 
 
 @logs_signal(signals.task_superseded)

@@ -28,6 +28,7 @@ from tests.admin.workflow_jobs import CARD, SESSION, echoes, fulfil, gathers, la
 from tests.cli.terminal import document, pgbus
 from tests.line import make_due
 from tests.observability.reading import Scraped
+from tests.workflows.scripted import running, scripted
 
 pytestmark = pytest.mark.django_db
 CODE = "code-918273"
@@ -83,6 +84,18 @@ def test_every_view_says_what_a_workflow_waits_for(admin_client, mcp):
     ):
         assert {id: found[id] for id in expected} == expected
     assert Scraped().of("pgbus_workflows_waiting") == {("sleep",): 2, ("receive",): 1, ("gather",): 1}
+
+
+@pytest.mark.parametrize("workflow", [gathers, scripted])
+def test_a_wait_without_a_timeout_has_no_due_time(mcp, workflow):
+    from django_pgbus.observability.mcp.tools.why import pgbus_why
+
+    with running(lambda: workflows.receive("paid", key="k")):
+        id = started(workflow)
+    why = pgbus_why(id)
+    assert [job["due_at"] for job in document("jobs")["jobs"] if job["id"] == id] == [None]
+    assert [job.due_at for job in mcp.pgbus_jobs().jobs if job.id == id] == [None]
+    assert (document("show", id)["due_at"], mcp.pgbus_job(id).due_at, why.due_at, why.due_in_seconds) == (None,) * 4
 
 
 @pytest.mark.parametrize("end", [cancel, lambda id: Delayed.objects.update(delivery=F("delivery") + 1)])

@@ -249,7 +249,7 @@ class BatchAdmin(PgbusAdmin):
                 "path": path_html(member.task),
                 "queue": formatting.printable(member.queue),
                 "standing": batch_labels.member_standing(member, situation),
-                "due": formatting.clock(member.due_at),
+                "due": formatting.clock(situation.due_at(member)),
                 "attempts": formatting.number(member.attempts),
             }
             for member in members[:MAX_MEMBERS]

@@ -94,7 +94,7 @@ def summary(job: ListedJob | JobDetails, snapshot: SystemSnapshot) -> Document:
         "attempts": job.attempts,
         "enqueued_at": job.enqueued_at,
         "since": job.since,
-        "due_at": None if snapshot.waits_without_timeout(job) else job.due_at,
+        "due_at": snapshot.due_at(job),
         "worker": snapshot.name_of(job.worker) if job.worker and job.state != "ready" else None,
         "batch": job.batch_id,
         "topic": job.topic,

@@ -88,7 +88,8 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
     """
     context = _load_context(found(id))
     job = context.job
-    due_in = None if job.due_at is None else (job.due_at - job.now).total_seconds()
+    due_at = context.now.due_at(job)
+    due_in = None if due_at is None else (due_at - job.now).total_seconds()
     return WhyAnswer(
         id=job.id,
         task=formatting.name(job.task),
@@ -98,7 +99,7 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
         waits=job.state in WAITING_STATES,
         answer=[formatting.safe_text(text) for text in _answer(context) if text],
         ahead=context.ahead,
-        due_at=formatting.utc(job.due_at),
+        due_at=formatting.utc(due_at),
         due_in_seconds=formatting.rounded(due_in),
         next_attempt=_next_attempt(job),
         max_attempts=context.code.max_attempts,
