@@ -61,7 +61,10 @@ def job_id_of(result_or_id: object) -> int | None:
     if isinstance(result_or_id, TaskResult):
         return parsed_id(result_or_id.id)
     if isinstance(result_or_id, bool) or not isinstance(result_or_id, (str, int)):
-        raise TypeError(f"Expected a task result or its id, got {type(result_or_id).__name__}.")
+        message = f"Expected a task result or its id, got {type(result_or_id).__name__}."
+        if hasattr(result_or_id, "job_ids"):  # a ChainResult, which is defined in a higher layer
+            message += " Use the chain's own cancel(), wait() or await_finished(), or pass one of its job_ids."
+        raise TypeError(message)
     return parsed_id(result_or_id)
 
 

@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 
 from asgiref.sync import sync_to_async
 
-from django_pgbus.conf import ANY_QUEUE
+from django_pgbus.conf import ANY_QUEUE, database
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
@@ -31,6 +31,7 @@ def run_workflow(
     due. At a receive() without a message the job stays waiting, so that the test can send one and call this again.
 
     - `time_out`: let such a receive() time out instead, if it has a timeout. Pass True, a step name or a list of names.
+      A name that no receive() has used by the end raises ValueError.
     - `limit`: raise AssertionError if more runs than this are needed.
     - `raise_failures`: raise the exception of the first failed attempt, as run_enqueued() does.
     """
@@ -47,6 +48,8 @@ def run_workflow(
             raise AssertionError(
                 f"{summary} and the workflow has not ended. If it is not endless, pass a higher limit."
             )
+    if names:
+        _require_receives(names)
     result.refresh()
     return result
 
@@ -68,6 +71,15 @@ def _skip_next_wait(ids: list[int], time_out: list[str] | None) -> bool:
     if any(job.waits_for_rate for job in family) and sql.SKIP_RATE_WAITS.count():
         return True
     return bool(family) and skip_next_delay([job.queue for job in family], [job.id for job in family], time_out)
+
+
+def _require_receives(names: list[str]) -> None:
+    """Raise ValueError for a name that no receive() has used, because a misspelt name would have no effect."""
+    from django_pgbus.checkpoints.models import StoredStep  # This module is imported before the apps are ready.
+
+    used = set(StoredStep.objects.using(database()).filter(kind="receive").values_list("name", flat=True))
+    if unknown := [name for name in names if name not in used]:
+        raise ValueError(f"time_out lists {unknown}, but the receive() steps reached so far are {sorted(used)}.")
 
 
 def _job_ids(result: object) -> list[int]:

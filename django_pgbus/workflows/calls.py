@@ -53,6 +53,11 @@ def checked_call(given: Any, where: str, *, leading: int | None = 0) -> Call:
 def _parts(given: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str, Any]]:
     # The messages name only types, because a value may be a sensitive argument.
     parts = list(given) if isinstance(given, (tuple, list)) else [given]
+    if _is_list_of_calls(parts):
+        raise TypeError(
+            f"{where} must be one call, got a list of calls. To run them one after another, write chain(*calls). To "
+            "run them in parallel, call gather(name, calls) in a task."
+        )
     if not 1 <= len(parts) <= 3:
         raise TypeError(f"{where} must be a task, (task, args) or (task, args, kwargs), got {len(parts)} items.")
     task = parts[0]
@@ -74,6 +79,12 @@ def _parts(given: Any, where: str) -> tuple[AnyTask, Sequence[Any], Mapping[str,
             "pass several arguments."
         )
     return task, args, kwargs
+
+
+def _is_list_of_calls(parts: Sequence[Any]) -> bool:
+    first = parts[0] if parts else None
+    nested = first[:1] if isinstance(first, (tuple, list)) else ()
+    return any(isinstance(part, Task) for part in (*nested, *parts[1:]))
 
 
 def _hint(value: Any) -> str:

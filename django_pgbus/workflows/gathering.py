@@ -26,6 +26,7 @@ from django_pgbus.tasks.batching.context import open_block
 from django_pgbus.tasks.execution.failures import path_of
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.workflows.calls import Call, CallLike, checked_call
+from django_pgbus.workflows.chains import Chain
 from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
 
 MAX_CHILDREN: Final = 10_000
@@ -88,6 +89,12 @@ def _checked_calls(run: WorkflowRun, name: str, calls: Any) -> list[Call]:
             f"gather({name!r}) got more than the {MAX_CHILDREN:,} calls that it allows. Give each child several items, "
             "or call gather() several times."
         )
+    for index, one in enumerate(given):
+        if isinstance(one[0] if isinstance(one, (tuple, list)) and one else one, Chain):
+            raise WorkflowError(
+                f"gather({name!r}): calls[{index}] is a chain, which cannot be a child. Pass a task that runs the chain's "
+                "functions as its steps."
+            )
     checked = [checked_call(one, f"calls[{index}]") for index, one in enumerate(given)]
     if (held := constraints.readable(run.delivery.constraints).until_executed) is not None:
         for index, call in enumerate(checked):

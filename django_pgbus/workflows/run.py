@@ -263,7 +263,8 @@ def current_run(function: str) -> WorkflowRun:
     if delivery is None:
         raise WorkflowError(
             f"workflows.{function}() must be called in a task that pgbus runs, but none is running. Enqueue the task with "
-            "the pgbus backend instead of calling it. In tests, use django_pgbus.testing.run_workflow()."
+            "the pgbus backend instead of calling it. An event or stream handler cannot have steps: enqueue a task "
+            "from it. In tests, use django_pgbus.testing.run_workflow()."
         )
     if delivery.workflow is None:
         with _creating:

@@ -20,6 +20,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload, Snooze, WorkflowError
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.tasks.compat import TaskResult
 from django_pgbus.tasks.execution.awaiting import await_uncancelled
 from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
 from django_pgbus.tasks.execution.failures import describe
@@ -28,6 +29,7 @@ from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.execution.suspension import Suspension
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.execution.unstorable import is_refusal
+from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode
 
@@ -36,6 +38,7 @@ T = TypeVar("T")
 # Seconds to wait before each new try after a database error. Later, the job's lease has probably expired.
 RECONNECT_DELAYS: Final = (0.0, 0.1, 0.5, 1.0, 2.0, 2.0, 2.0, 2.0)
 _KEY_NAMESPACE: Final = uuid.UUID("5b0f6f0e-6a1c-4d0b-9c57-0f3f6d1b7a42")  # Changing it changes keys of running jobs.
+_RESULTS: Final = (TaskResult, ChainResult)
 _WRITE: Final = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
 
 
@@ -46,6 +49,7 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T:
     `func` runs at least once: it runs again if it raises, or if the worker dies before the value is stored. With
     `atomic=True`, it runs in the transaction that stores the value, so its database writes happen exactly once.
 
+    If `func` returns the result of enqueue(), or a list of them, the step's value is the job id, or the list of ids.
     If the workflow catches an exception of `func` and begins another step, the exception is stored, and replays raise it.
     """
     _require_function(func)
@@ -173,13 +177,22 @@ def _encoded(run: WorkflowRun, name: str, value: Any) -> str:
             value.close()
         _refuse(run, name, "It is an awaitable. Use `await workflows.astep()`, without atomic=True.", None)
     try:
-        return run.encode(name, value)
+        return run.encode(name, _with_job_ids(value))
     except INTERRUPTS:
         raise
     except InvalidPayload as error:
         _refuse(run, name, str(error), None)
     except Exception as error:  # Encoding a lazy value or a custom mapping runs the project's code.
         _refuse(run, name, f"Encoding it raised {type(error).__name__}.", error)
+
+
+def _with_job_ids(value: Any) -> Any:
+    """Replace what enqueue() returned, alone or in a list, with its id. `lambda: task.enqueue()` is a common step."""
+    if isinstance(value, _RESULTS):
+        return value.id
+    if isinstance(value, (list, tuple)) and any(isinstance(item, _RESULTS) for item in value):
+        return [item.id if isinstance(item, _RESULTS) else item for item in value]
+    return value
 
 
 def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str = DONE) -> Checkpoint:

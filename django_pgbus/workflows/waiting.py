@@ -66,7 +66,11 @@ def receive(
     if step.state != TIMED_OUT:
         return decode(step)
     if default is _NO_DEFAULT:
-        raise ReceiveTimeout(f"The step {name!r} received no message before its timeout.")
+        raise ReceiveTimeout(
+            f"The step {name!r} received no message before its timeout. The timeout is stored, so a redrive raises this "
+            "error again even if a message has arrived. Enqueue a new job, or catch the error and call receive() "
+            "with a new name."
+        )
     return default
 
 

@@ -235,6 +235,8 @@ def _remedy_for(value: Any) -> str:
             return "Pass [value.real, value.imag]."
     if type(value).__module__.partition(".")[0] == "numpy":
         return "Pass value.tolist()."
+    if any(base.__name__ in {"TaskResult", "ChainResult"} for base in type(value).__mro__):
+        return "Pass value.id."  # Matched by name, because ChainResult is defined in a higher layer.
     if is_dataclass(value):
         return "Pass dataclasses.asdict(value)."
     if isinstance(value, Iterable):
