@@ -24,7 +24,18 @@ from django_pgbus.testing import run_enqueued
 from tests.admin.markup import ESCAPED, harmless
 from tests.admin.rows import a_delayed, now
 from tests.admin.test_everything_is_escaped import EVIL
-from tests.admin.workflow_jobs import CARD, SESSION, echoes, fulfil, gathers, label, looks_up, naps, naps_with_a_limit
+from tests.admin.workflow_jobs import (
+    CARD,
+    SESSION,
+    declined,
+    echoes,
+    fulfil,
+    gathers,
+    label,
+    looks_up,
+    naps,
+    naps_with_a_limit,
+)
 from tests.cli.terminal import document, pgbus
 from tests.line import make_due
 from tests.observability.reading import Scraped
@@ -129,6 +140,12 @@ def test_secrets_are_masked_in_names_keys_values_messages_and_the_result(views):
         assert not any(secret in text for secret in (CARD, SESSION, CODE))
     for text in views(id, step=4):
         assert f"{MASK} {MASK} end-of-invoice" in text
+
+
+def test_secrets_are_masked_in_the_stored_error_of_a_step(views):
+    for text in views(started(declined, CARD)):
+        assert f"no funds on {MASK}" in text
+        assert not any(secret in text for secret in (CARD, SESSION))
 
 
 def test_a_dead_letter_shows_its_steps_and_stores_no_sensitive_value_in_its_error(views):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 from datetime import timedelta
 from decimal import Decimal
+from functools import partial
 
 from django_pgbus import GiveUp, limits_concurrency, task, workflows
 
@@ -22,6 +24,17 @@ def fulfil(order, card=CARD, *, fail=False):
     workflows.receive("paid", key=f"order-{order}/{card}", timeout=timedelta(days=1))
     workflows.receive("code-1", key=f"code-{order}")
     return f"shipped in {session}"
+
+
+@task(sensitive=("card", "step:login"))
+def declined(card):
+    def refuse(text):
+        raise ValueError(text)
+
+    for name, text in (("login", SESSION), ("charge", f"no funds on {card}")):
+        with contextlib.suppress(ValueError):
+            workflows.step(name, partial(refuse, text))
+    workflows.sleep("cool-off", timedelta(hours=1))
 
 
 @task
