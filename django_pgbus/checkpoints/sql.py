@@ -56,6 +56,25 @@ STORE = Statement(
     again=("messages",),
 )
 
+# The usual case of STORE, with the same fence: a new, finished step of a job that was not cancelled. In every other case
+# it stores nothing and returns no row. PostgreSQL plans each call, and planning STORE takes longer than running it.
+STORE_NEW = Statement(
+    sql="""
+    INSERT INTO pgbus_steps (job_id, name, kind, number, state, value, atomic, delivery, started_at, finished_at)
+    SELECT id, %(name)s::text, 'step', %(number)s::int, 'done', %(value)s::text, %(atomic)s::boolean, delivery,
+           statement_timestamp() - %(ran_for)s::interval, statement_timestamp()
+    FROM pgbus_messages
+    WHERE id = %(job)s::bigint
+      AND (delivery, claimed_at) = (%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6))
+      AND leased_until IS NOT NULL
+      AND NOT discard_requested
+    FOR KEY SHARE
+    ON CONFLICT DO NOTHING
+    RETURNING started_at, finished_at
+    """,
+    locks=("messages", "steps"),
+)
+
 # Locks the job's row as STORE does, for a transaction that locks other rows before it stores its step.
 FENCE = Statement(
     sql="""

@@ -80,6 +80,36 @@ def write(
 
     Locks: messages, steps.
     """
+    if kind == "step" and state == DONE and key is None and batch_id is None and due is None:
+        rows = sql.STORE_NEW.tuples(
+            job=delivery.id,
+            delivery=delivery.delivery,
+            claimed_at=delivery.claimed_at,
+            name=name,
+            number=number,
+            value=value,
+            atomic=atomic,
+            ran_for=f"{ran_for:.6f} seconds",
+        )
+        if rows:
+            started_at, finished_at = rows[0]
+            step = Checkpoint(
+                name,
+                kind,
+                number,
+                state,
+                value,
+                None,
+                None,
+                None,
+                atomic,
+                delivery.delivery,
+                started_at,
+                finished_at,
+                None,
+            )
+            return StepWrite(step, discard_requested=False)
+        # The lease is lost, the job was cancelled or the step exists. STORE handles all three.
     rows = sql.STORE.tuples(
         job=delivery.id,
         delivery=delivery.delivery,

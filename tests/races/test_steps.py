@@ -79,6 +79,21 @@ def write_step(delivery):
     return store.write(delivery, "a", kind="step", number=1, value="1")
 
 
+@pytest.mark.parametrize("cancelled", [False, True])
+def test_a_step_is_stored_once_and_reports_a_cancel_request(cancelled):
+    job, delivery = scripted.enqueue(), claim_one()
+    if cancelled:
+        assert cancel(job)
+
+    first = store.write(delivery, "a", kind="step", number=1, value="1", ran_for=1.5)
+    second = store.write(delivery, "a", kind="step", number=1, value="2")
+
+    (row,) = store.load(delivery.id)
+    row.read_at = first.step.read_at
+    assert (first, second) == ((row, cancelled), (None, cancelled))
+    assert (row.finished_at - row.started_at).total_seconds() == 1.5
+
+
 def test_a_step_that_waited_for_a_requeue_is_refused():
     job, delivery = scripted.enqueue(), claim_one()
     with sessions(2) as (requeuer, old):
@@ -187,7 +202,7 @@ def test_an_ordinary_step_is_stored_although_its_connection_was_lost(committed):
     func, lost = mock.Mock(return_value=7), []
 
     def lose_once(execute, text, *rest):
-        if text != sql.STORE.sent or lost:
+        if text != sql.STORE_NEW.sent or lost:
             return execute(text, *rest)
         lost.append(committed and execute(text, *rest))
         connection.connection.close()
