@@ -72,7 +72,8 @@ STORE_NEW = Statement(
     ON CONFLICT DO NOTHING
     RETURNING started_at, finished_at
     """,
-    locks=("messages", "steps"),
+    locks=("messages",),
+    again=("messages",),
 )
 
 # Locks the job's row as STORE does, for a transaction that locks other rows before it stores its step.
