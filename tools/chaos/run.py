@@ -4,6 +4,7 @@ Run the chaos by hand, on a server of its own, and say what came of it:
 
     python tools/chaos/run.py [--minutes 10] [--seed 1] [--json]
     python tools/chaos/run.py --minutes 1 --only kill_child,stop_child --kinds limited,unique
+    python tools/chaos/run.py --scenario relay|failover [--json]     (each has its own --help)
 
 Ends with 1 if any check is red. README.md says what is done and what is checked.
 """
@@ -11,6 +12,7 @@ Ends with 1 if any check is red. README.md says what is done and what is checked
 from __future__ import annotations
 
 import argparse
+import importlib
 import json
 import os
 import sys
@@ -22,6 +24,7 @@ if TYPE_CHECKING:
     from tools.chaos.chaos import Found
 
 ROOT = Path(__file__).resolve().parents[2]
+SCENARIOS = ("default", "relay", "failover")  # each but the first is a package here with a main(argv)
 TOLD = 3  # of the violations of a check
 SERVER = {"fsync": "on", "max_connections": "200", "max_prepared_transactions": "32", "max_wal_size": "512MB"}
 
@@ -34,7 +37,16 @@ def names(text: str) -> tuple[str, ...]:
 def main(arguments: list[str] | None = None) -> int:
     """Run it."""
     sys.path.insert(0, str(ROOT))
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    # No abbreviations: the other arguments belong to the scenario, and one of them may begin like --scenario.
+    selector = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    selector.add_argument("--scenario", choices=SCENARIOS, default="default", help="what to run")
+    selected, arguments = selector.parse_known_args(arguments)
+    if selected.scenario != "default":
+        return importlib.import_module(f"tools.chaos.{selected.scenario}").main(arguments)
+
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter, parents=[selector]
+    )
     parser.add_argument("--minutes", type=float, default=10.0)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--json", action="store_true", help="the last line is one JSON object")
