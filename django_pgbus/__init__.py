@@ -38,6 +38,7 @@ if TYPE_CHECKING:
         StreamDoesNotExist,
         TaskSuperseded,
         TaskTimeout,
+        TryLater,
     )
     from django_pgbus.middleware import Middleware
     from django_pgbus.rates.policy import Rate
@@ -109,6 +110,7 @@ __all__ = [
     "StreamDoesNotExist",
     "TaskSuperseded",
     "TaskTimeout",
+    "TryLater",
     "Unique",
     "acancel",
     "acurrent_batch",
@@ -208,6 +210,7 @@ _MODULE_BY_NAME = {
     "StreamDoesNotExist": "exceptions",
     "TaskSuperseded": "exceptions",
     "TaskTimeout": "exceptions",
+    "TryLater": "exceptions",
     "aenqueue_many": "tasks.enqueueing.bulk",
     "enqueue_many": "tasks.enqueueing.bulk",
     "task": "tasks.task",

@@ -1,8 +1,8 @@
 """
 The exceptions that pgbus raises.
 
-All errors derive from PgbusError. Most validation errors also derive from ValueError, TypeError or LookupError. Snooze and
-GiveUp are not errors of pgbus: a task raises them to run again later, or to fail without a retry.
+All errors derive from PgbusError. Most validation errors also derive from ValueError, TypeError or LookupError. Snooze,
+TryLater and GiveUp are not errors of pgbus: a task or handler raises them to run again later, or to fail without a retry.
 """
 
 from __future__ import annotations
@@ -186,3 +186,26 @@ class Snooze(Exception):
             )
         super().__init__(f"Snoozed for {seconds:g} s.")
         self.seconds = float(seconds)
+
+
+class TryLater(Exception):
+    """
+    Raise this in a stream handler when a service that it needs is down. No attempt is counted.
+
+    The whole consumer group waits, and then handles the same entries again. It waits for `delay` (seconds or a timedelta,
+    at most a day), or by default a little longer each time, up to 30 seconds. `reason` is shown to operators meanwhile.
+    In a task or event handler, only that job is postponed, as with `Snooze`.
+    """
+
+    MAX_DELAY = 86_400
+
+    def __init__(self, reason: str = "", *, delay: float | timedelta | None = None) -> None:
+        seconds = None if delay is None else as_seconds(delay)
+        if delay is not None and (seconds is None or not 0 <= seconds <= self.MAX_DELAY):
+            raise ValueError(
+                f"TryLater expects a delay of 0 to {self.MAX_DELAY} seconds, as a number or a timedelta, "
+                f"got {short_repr(delay)}."
+            )
+        super().__init__(reason)
+        self.reason = str(reason)
+        self.seconds = None if seconds is None else float(seconds)
