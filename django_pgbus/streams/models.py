@@ -67,6 +67,11 @@ class ConsumerGroup(models.Model):
     paused_at = models.DateTimeField(_("paused at"), null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     declared_at = models.DateTimeField(_("last declared at"), db_default=ClockTimestamp())
+    # Set from the handler's first TryLater until its next success. Workers claim nothing before `backoff_until`.
+    backoff_since = models.DateTimeField(null=True, editable=False)
+    backoff_until = models.DateTimeField(null=True, editable=False)
+    backoff_tries = models.IntegerField(db_default=0, editable=False)
+    backoff_reason = models.TextField(db_default="", editable=False)
 
     class Meta:
         db_table = "pgbus_stream_groups"
