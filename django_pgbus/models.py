@@ -2,6 +2,7 @@
 
 import django_pgbus.postgres.driver  # noqa: F401  (imported first: it raises a clear error if psycopg is missing)
 from django_pgbus.batches.models import Batch, BatchCount
+from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.checkpoints.models import StoredStep, WorkflowMessage, WorkflowWait
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
 from django_pgbus.events.models import Subscription
@@ -35,6 +36,7 @@ __all__ = [
     "Election",
     "EntryException",
     "EventCount",
+    "InboxState",
     "KeyLease",
     "Level",
     "Message",
@@ -42,6 +44,7 @@ __all__ = [
     "QueueState",
     "RangeLease",
     "RateLimit",
+    "ReceivedMessage",
     "RoutedEntry",
     "RunCount",
     "Schedule",

@@ -8,6 +8,7 @@ key. Rows that the transaction inserts are exempt, because only an insert of the
 from typing import Final
 
 LOCK_ORDER: Final = {
+    "inbox_messages": "An inbox inserts the ids of its messages in ascending order, before it stores what they ask for.",
     "schedules": "The scheduler locks a schedule and then enqueues its job. It waits only briefly for the later locks.",
     "messages": "Only the transaction that locks a job's row may settle the job, so this lock precedes the job's others.",
     "delayed": "A job is in this table or in `messages`, never both, so its row here serves the same purpose.",
@@ -38,6 +39,7 @@ LOCK_ORDER: Final = {
     "stream_routed": "The record of entries that were already routed is locked after the group's cursor.",
     "levels": "Lists the queues and priorities that workers scan. Written in a separate transaction after the commit.",
     "queue_states": "Locked when an operator pauses or resumes a queue.",
+    "inboxes": "Workers update the state of an inbox in a separate transaction.",
     "schedule_versions": "Workers renew these rows in a separate transaction.",
     "workers": "A heartbeat updates the worker's row after it has renewed the leases in `messages`.",
     "election": "Renewing the dispatcher's term is the last step of a heartbeat.",
